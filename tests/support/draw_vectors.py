@@ -29,12 +29,14 @@ class Vector(NamedTuple):
 
     registration: str
     entry: str
-    short: str
+    short: str  # the abbreviated entry id that people see
     place: int
-    place_without_signature: int
+    place_without_signature: int  # the place if the organizer gives up waiting for the beacon
 
 
 PROOF = json.loads(re.search(r"```json\n(.*?)```", _TEXT, re.DOTALL)[1])
+# The rows come from three tables, which differ in shape: the entries (five columns), named hashes, and times
+# with the numbers of their beacon rounds.
 ENTRIES = [Vector(*row[:3], int(row[3]), int(row[4])) for row in _ROWS if len(row) == 5]
 EXPECTED_VALUES = {row[0]: row[1] for row in _ROWS if len(row) == 2 and not row[1].isdecimal()}
 ROUNDS = {row[0]: int(row[1]) for row in _ROWS if len(row) == 2 and row[1].isdecimal()}
@@ -74,6 +76,7 @@ def _with_matching_list(lines: list[str]) -> dict:
     }
 
 
+# The organizer may give up on the beacon five minutes after its round was due (15:59:24), at the earliest.
 _GIVEN_UP = {"given_up_at": "2023-08-23T16:04:24.000Z", "signature": None}
 _NO_BEACON = dict.fromkeys(("chain_hash", "public_key", "round", "signature"))
 _COMMITTED_WITHOUT_BEACON = _NO_BEACON | {"commitment": EXPECTED_VALUES["commitment without a beacon"]}
@@ -83,6 +86,8 @@ CASES = {
     "no beacon": _case(weakness="no_beacon", **_COMMITTED_WITHOUT_BEACON),
     "given up": _case(weakness="given_up", **_GIVEN_UP),
     "given up early": _case("round", "given_up", **_GIVEN_UP | {"given_up_at": "2023-08-23T16:04:23.999Z"}),
+    # The entry list was fixed at 15:58:53.250. That must not precede the announced time (`closes_at`), and
+    # counts as late from 30 s after it.
     "almost late": _case(closes_at="2023-08-23T15:58:23.251Z"),
     "late": _case(weakness="late", closes_at="2023-08-23T15:58:23.250Z"),
     "early": _case("round", closes_at="2023-08-23T15:58:53.251Z"),
@@ -94,6 +99,7 @@ CASES = {
         "signature", "no_beacon", **_COMMITTED_WITHOUT_BEACON | {"signature": PROOF["signature"]}
     ),
     "round without a beacon": _case("round", "no_beacon", **_COMMITTED_WITHOUT_BEACON | {"round": 1000}),
+    # The round, at 15:59:24, must come at least 30 s after the list was fixed.
     "round too soon": _case("round", closed_at="2023-08-23T15:58:54.001Z"),
     "other chain": _case("commitment round", chain_hash="ab" * 32),
     "entry dropped": _case("list", lines=ENTRY_LINES[1:]),
@@ -153,6 +159,7 @@ CASES |= {
         "list", **_with_matching_list_v2([*ENTRY_LINES_V2[:-1], f"{ENTRY_LINES[-1]} 0,0,1"])
     ),
     "2: passed off as version 1": _case_2("list", protocol="veltrix-draw-1"),
+    # The deciding round, 1000, must be at least 11 rounds after the relay's latest.
     "2: stale relay": _case_2(latest_round=900),
     "2: slow clock ignored": _case_2("round", latest_round=990),
     "2: no relay asked": _case_2("round", **_NO_RELAY),

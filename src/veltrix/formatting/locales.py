@@ -28,10 +28,10 @@ class _HouseStyle(NamedTuple):
     """Pieces of CLDR patterns, and the region whose formats the language has by default."""
 
     region: str
-    day: str
-    first_day: str
-    weekday: str
-    formal_weekday: str
+    day: str  # the day of the month
+    first_day: str  # the first of the month, which is "1er" in French
+    weekday: str  # the weekday's name and the separator after it
+    formal_weekday: str  # the same in the "formal" style
 
 
 _HOUSE_STYLES: Final = {
@@ -74,7 +74,10 @@ def format_date(
     """Format a date with the selected parts. `month=False` takes effect only with a house style."""
     locale = babel_locale(language)
     house = _HOUSE_STYLES.get(language.partition("-")[0])
+    # A skeleton, such as "MMMMd", names the wanted parts and maps to the locale's pattern for them: y is the
+    # year, M the month, d the day and E the weekday. Below, `text * flag` is empty if the flag is false.
     skeletons = locale.datetime_skeletons
+    # A regional variant keeps the house style only if it puts the day first, which en-US does not.
     if house and (language in _HOUSE_STYLES or str(skeletons["MMMMd"]).startswith("d")):
         pattern = (house.formal_weekday if style == "formal" else house.weekday) * weekday
         pattern += (house.first_day if day.day == 1 else house.day) + f"{NO_BREAK}MMMM" * month + " y" * year

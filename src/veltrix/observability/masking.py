@@ -30,7 +30,8 @@ ALLOWED_KEYS: Final = frozenset(
 
 # A full-width @ counts as @ (addresses.py).
 _EMAIL = re.compile(r"[^\s@\uff20<>\"'(),:;]{1,64}[@\uff20][^\s@\uff20<>\"'(),:;]{1,255}")
-# Links, ticket codes, receipts and API keys, as domain/credentials.py and registration write them.
+# Secrets by prefix (see domain/credentials.py): registration links (r1), receipts (d1), previews (p1),
+# invitations (i1), ticket codes (T1) and API keys (vk_).
 _CREDENTIAL = re.compile(r"\b(?:[rdpi]1[a-z2-7]{20,}|T1[A-Z2-7]{16,}|vk_[A-Za-z0-9]+_[A-Za-z0-9_-]{8,})")
 
 
@@ -38,7 +39,7 @@ def mask_text(text: str) -> str:
     """The text with e-mail addresses, links, ticket codes and keys masked, cut to a maximum length."""
     if "@" in text or "\uff20" in text:
         text = _EMAIL.sub(MASK, text)
-    if "1" in text or "vk_" in text:
+    if "1" in text or "vk_" in text:  # a cheap test that every match passes
         text = _CREDENTIAL.sub(MASK, text)
     return text if len(text) <= TEXT_MAX_CHARS else f"{text[:TEXT_MAX_CHARS]}… ({len(text):,} characters)"
 

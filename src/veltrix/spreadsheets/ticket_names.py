@@ -28,8 +28,10 @@ class TicketNames:
     def __init__(self, options: ReadOptions, layout: Layout) -> None:
         self._type_keys = keys_by_text(options.categories)
         self._organizer_mapping = {comparison_key(name): key for name, key in options.tickets.items()}
+        # A layout has a name if the file was recognized as a known product's export.
         self._one_per_cell = layout.name and not layout.lists_tickets
         tickets = [key for key in options.categories if key not in options.addons]
+        # The type for rows that name none: the organizer's choice, or else the only ticket type.
         self._default = options.category or (tickets[0] if len(tickets) == 1 else None)
 
     def is_skipped(self, cells: Mapping[str, str]) -> bool:
@@ -40,7 +42,10 @@ class TicketNames:
         )
 
     def parse(self, cells: Mapping[str, str]) -> tuple[list[str], list[str]]:
-        """Return the type key of each ticket in a row, and the texts that match no ticket type."""
+        """Return the type key of each ticket in a row, and the texts that match no ticket type.
+
+        An unmatched text is in both lists, because it takes the place of its ticket's key.
+        """
         text = ticket_name(cells)
         if not text:
             return [] if self._default is None else [self._default], []
@@ -51,6 +56,7 @@ class TicketNames:
         return ([text], [text]) if self._one_per_cell else self._parse_list(text)
 
     def _parse_list(self, text: str) -> tuple[list[str], list[str]]:
+        """Parse a list of titles, such as "Adult, Child", or of keys, such as "std std vip"."""
         keys: list[str] = []
         unknown: list[str] = []
         for part in filter(None, map(str.strip, _LIST_SEPARATOR.split(text))):

@@ -78,6 +78,7 @@ class TaskNotifier:
     async def _claim(self, organizer: str, *, is_periodic: bool) -> Record[_ReviewState] | None:
         """Return the review record if this process may review the organization now, otherwise None."""
         now_ms = self._clock.now_ms()
+        # Each organization has one record, whose id is the organization's name.
         record = await self._reviews.get(organizer, organizer)
         if record is None:
             record = self._reviews.new(
@@ -102,13 +103,16 @@ class TaskNotifier:
         review = record.value
         began_s = self._clock.monotonic_s()
         has_audience = await self._announcer.has_recipients(organizer)
+        # With nobody to notify, a review only serves to refresh stored snapshots of the task list.
         if not has_audience and not await self._tasks.has_snapshots(organizer):
             return
         listing = await self._tasks.review(organizer, self._jobs.create_throttle())
         now_ms = self._clock.now_ms()
         previous_state = deepcopy(review.heard)
         if has_audience and listing.views and review.unsent is None:
+            # The newest event supplies the time zone and the language of the notifications.
             newest_spec = max(listing.views.values(), key=lambda view: view.event.created_ms).event.spec
+            # The `take_*` methods return what is due, and mark it as notified.
             tasks = review.heard.take_tasks(listing, now_ms)
             sales = review.heard.take_sales(listing, newest_spec.time_zone, now_ms)
             review.unsent = News(now_ms, newest_spec.title.default, tasks, sales) if tasks or sales else None

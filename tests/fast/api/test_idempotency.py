@@ -75,7 +75,7 @@ class RepeatingWalk(Walk):
         assert "idempotent-replayed" not in first.headers, name
         if not key and operation.accepts_idempotency_key:
             key = self._generated_key(operation, first)
-        await asyncio.sleep(3)
+        await asyncio.sleep(3)  # simulated time, in which background work finishes
         effects = await self._effects()
         repeated = await send(key, body)
         assert repeated.status_code == first.status_code, (name, repeated.text)
@@ -89,8 +89,11 @@ class RepeatingWalk(Walk):
         result = first.json() if first.content else {}
         assert not first.content or self._is_same_result(result, repeated.json()), (name, repeated.text)
         if operation.idempotency is Idempotency.RECORD:
+            # Alter the request: add a JSON field, cut a raw body short, or else add a query parameter.
             changed = body | {"other": 1} if isinstance(body, dict) else body and body[:-1]
             self._assert_reused(name, await send(key, changed, "" if changed else "?other=1"), "key_reused")
+            # Retry as if the server had crashed before storing the outcome. The set of stored objects (the
+            # first part of the effects) must not change.
             await self._forget_last_outcome()
             resumed = await send(key, body)
             assert resumed.status_code == first.status_code, (name, resumed.text)
@@ -130,6 +133,7 @@ class RepeatingWalk(Walk):
         platform = self.platform
         members = self.platform.externals.console.members
         settings = platform.notification_settings
+        # Kinds of documents; "turn" is a lock.
         ignored = (KIND, "turn", "audit", "file-part", "file-erasures")
         versions = {
             key: value.version

@@ -68,13 +68,14 @@ def stored_notices(tmp_path):
             planned=PlannedNotices([make_notice(seq) for seq in (1, 2, 3)]),
         )
         statuses = {1: NoticeStatus.ACCEPTED, 2: NoticeStatus.DEAD, 3: NoticeStatus.UNKNOWN}
-        claimed = await store.claim(make_notice(9).created_ms, limit=10, lease_ms=60_000)
+        now_ms = make_notice(3).created_ms + 6_000  # all three notices are due
+        claimed = await store.claim(now_ms, limit=10, lease_ms=60_000)
         await store.finish(
             [
                 Result(
                     claim.notice.id, claim.fence, statuses[claim.notice.seq], "because",
-                    make_notice(9).created_ms,
-                    outcome="not_sent", started_ms=make_notice(9).created_ms - 5, code=500, excerpt="oops",
+                    now_ms,
+                    outcome="not_sent", started_ms=now_ms - 5, code=500, excerpt="oops",
                 )
                 for claim in claimed
             ]

@@ -107,14 +107,17 @@ async def create_data_directory(directory) -> str:
     event = ""
     [(key_id, key)] = await vault.reserve(1)
     registration = None
+    # Decide three commands: 0 creates the event, 1 opens it, and 2 registers Ada.
     for number in range(3):
         identity = command_id(["test", str(number)])
         body: Command = CreateEvent(event_spec(), "key_hash") if number == 0 else OpenEvent()
         if number == 2:
             person = Person("Ada", "ada@example.org")
             body = Register(
-                "a" * 32,
-                encrypt_person(person, key, b"n" * 12, event, identity, key_id, 1),
+                "a" * 32,  # stands for the hash of Ada's address
+                encrypt_person(
+                    person, key, nonce=b"n" * 12, event=event, command=identity, key_id=key_id, form_version=1
+                ),
                 ("std",),
                 form_version=1,
             )
@@ -126,7 +129,7 @@ async def create_data_directory(directory) -> str:
         event = outcome.changes.facts[0].fact.event
         registration = outcome.changes.facts[0].fact.registration
     assert registration is not None
-    identity = notice_id(0, 3, registration.person, "email")
+    identity = notice_id(partition=0, seq=3, recipient=registration.person, channel="email")
     notice = Notice(
         identity,
         "acme",

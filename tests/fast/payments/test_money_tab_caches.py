@@ -17,10 +17,15 @@ from veltrix.payments.bank.refund_list import BankRefundList
 from veltrix.payments.lists import PaymentListOperations
 from veltrix.registrations.people_index import PeopleIndex
 
+# The seed selects a story's theme: two stories about disputes and payouts, three general ones, one about
+# partial refunds, and one about cancelled days.
 SEEDS = (*BOOKS_SEEDS[:2], 1, 2, 6, PARTIAL_REFUNDS_EVERY, DAYS_EVERY)
 STALE_CACHES = {
+    # The cached payments are never invalidated.
     "payments": Patch("veltrix.registrations.people_index", "self.movements = None", "pass"),
+    # The journal cache advances its position but loses its rows.
     "journal": Patch("veltrix.payments.lists", "[event.id] = position, rows", "[event.id] = position, []"),
+    # The refund list ignores the registrations that the search index found.
     "refunds": Patch("veltrix.payments.bank.refund_list", "in result.registrations]", "in ()]"),
 }
 """Source patches (module, old text, new text) that each break one cache."""

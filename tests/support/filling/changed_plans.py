@@ -21,14 +21,14 @@ async def _banquet(platform: RemotePlatform) -> None:
         CLUB,
         "banquet",
         venue="Town hall",
-        hall="[room]\n#1-2, #Rose: 1-4",
+        hall="[room]\n#1-2, #Rose: 1-4",  # tables 1, 2 and "Rose", with four seats each
         categories=[
             {"key": "seat", "price": PRICE},
             {"key": "table", "price": PRICE, "admits": 4},
             {"key": "donation", "price": PRICE, "admits": 0},
         ],
         payment={"at_door": True},
-        programme=[{"time": "10:00", "title": "Brunch", "next_date": True}],
+        programme=[{"time": "10:00", "title": "Brunch", "next_date": True}],  # on the next morning
         seats_per_registration=10,
     )
     path = f"/v1/events/{event}"
@@ -38,7 +38,8 @@ async def _banquet(platform: RemotePlatform) -> None:
     await platform.api(CLUB, "PATCH", path, {"venue": venue})
     await platform.api(CLUB, "PATCH", f"{path}/categories/seat", {"closes_at": "2020-01-01T00:00:00Z"})
     await platform.api(CLUB, "POST", f"{path}/doors", {"label": "Bar", "may_sell": True, "may_refund": False})
-    platform.record_example("", ref=host["link"])
+    # Upgrade tests later open this link anonymously, and expect these German words on its page.
+    platform.record_example(who="", ref=host["link"])
     platform.read_later("", f"/r/{host['link']}?lang=de", has=["Rathaus", "Tisch"])
 
 

@@ -71,8 +71,10 @@ async def send_payment_webhook(platform, payment):
 
 
 async def wait_for_refund_state(platform, event, refund, *states):
-    """Wait until a refund of the event's newest payment is in one of these states. `refund` is its id,
-    with or without the time."""
+    """Wait until a refund of the event's newest payment is in one of these states.
+
+    `refund` is the refund's id, or its start without the timestamp, such as "<payment id>-1".
+    """
 
     async def has_state():
         listed = (await platform.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]

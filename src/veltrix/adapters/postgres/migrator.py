@@ -112,19 +112,29 @@ async def pending_changes(connection: Connection, *, vault: bool) -> PendingChan
     if may_read and await connection.fetchval(_HAS_VERSIONS):
         step = await connection.fetchval(_STEP)
     if step is None:
-        return PendingChanges("", files.schema, (), files.functions, files.newest)
+        return PendingChanges(
+            step="", schema=files.schema, migrations=(), functions=files.functions, target_step=files.newest
+        )
     if await connection.fetchval(_LACKS_PRIVILEGES):
         return PendingChanges(
-            step, (), files.migrations_after(step), files.functions, files.newest, files.privileges
+            step,
+            schema=(),
+            migrations=files.migrations_after(step),
+            functions=files.functions,
+            target_step=files.newest,
+            privileges=files.privileges,
         )
+    # A newer release records the oldest step whose code can still use its schema.
     if step > files.newest and (await connection.fetchval(_OLDEST_STEP, step) or step) <= files.newest:
-        return PendingChanges(step, (), (), (), step)
+        return PendingChanges(step, schema=(), migrations=(), functions=(), target_step=step)
     applied: dict[str, str] = {}
     if may_read and await connection.fetchval(_HAS_FUNCTIONS):
         rows = await connection.fetch("SELECT file, sha256 FROM migrations.functions")
         applied = {row["file"]: row["sha256"] for row in rows}
     changed = tuple(file for file in files.functions if applied.get(file.name) != file.sha256)
-    return PendingChanges(step, (), files.migrations_after(step), changed, files.newest)
+    return PendingChanges(
+        step, schema=(), migrations=files.migrations_after(step), functions=changed, target_step=files.newest
+    )
 
 
 async def _apply_with_retries(connection: Connection, database: str, *, vault: bool) -> list[str]:

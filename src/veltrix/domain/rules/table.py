@@ -41,7 +41,7 @@ from veltrix.domain.rules_versions import NEW_COMMANDS, Fix
 
 def _record_payment(context: Context, body: commands.RecordPayment) -> StepResult:
     """Dispatch `RecordPayment`, whose old form may also mean a refund or a reversal."""
-    command = for_current_rules(body)
+    command = for_current_rules(body)  # returns `body` itself for an ordinary payment
     return (
         payments.record_payment(context, body) if command is body else _STEPS[type(command)](context, command)
     )
@@ -112,6 +112,8 @@ _STEPS: Final[Steps] = {
 def rules_of(version: int) -> RuleSet:
     """Build the rule set of a rules version, omitting commands that were introduced later."""
     steps = {kind: step for kind, step in _STEPS.items() if NEW_COMMANDS.get(kind, BASE_RULES) <= version}
+    # Both `promotions` functions give free seats to the waitlist. The newer one, in `granting`, also cancels
+    # waitlisted tickets that have lapsed because their days or time slot are over.
     cancels_lapsed_tickets = version >= Fix.UNIFORM_SALE_CHECKS.since
     return RuleSet(
         steps,

@@ -77,6 +77,8 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
     )
     first_ms = instant_ms(item_start(spec, item).isoformat(), spec.time_zone)
     length_ms = row.minutes * _MINUTE_MS
+    # A slot's position is its place in time. Its number never changes: after an earlier slot is added to a
+    # row of two, the numbers in order of time are 3, 1, 2.
     positions = [(row.position(number), number) for number in numbers] or enumerate(row.numbers())
     return [
         Slot(
@@ -100,15 +102,15 @@ def item_period(spec: EventSpec, item: ProgrammeItem) -> Day:
 
 def is_night(clock: str, starts_local: str) -> bool:
     """Whether the time `clock` (HH:MM) is in the night after a day that begins at `starts_local`."""
-    return clock < min(MORNING, starts_local[11:16])
+    return clock < min(MORNING, starts_local[11:16])  # the HH:MM of an ISO date and time
 
 
 def item_start(spec: EventSpec, item: ProgrammeItem) -> datetime:
     """The local time at which a programme item begins."""
-    next_date = item.next_date
-    if next_date is None:
-        next_date = is_night(item.time, item_period(spec, item).starts_local)
-    return datetime.fromisoformat(f"{item_date(spec, item) + timedelta(days=next_date)}T{item.time}")
+    is_after_midnight = item.next_date
+    if is_after_midnight is None:
+        is_after_midnight = is_night(item.time, item_period(spec, item).starts_local)
+    return datetime.fromisoformat(f"{item_date(spec, item) + timedelta(days=is_after_midnight)}T{item.time}")
 
 
 def item_date(spec: EventSpec, item: ProgrammeItem) -> date:

@@ -123,6 +123,7 @@ class Renderer:
     custom_texts: CustomTextCache = field(default_factory=CustomTextCache)
     messages: MessageTexts = field(default_factory=MessageTexts)
     brandings: MailBrandings = field(default_factory=MailBrandings)
+    # The keys of both caches start with the id and the version of the event.
     _templates: dict[tuple[str, int, Variant, CustomText | None, Branding], PreparedTemplate] = field(
         default_factory=dict
     )
@@ -141,15 +142,15 @@ class Renderer:
         if recipient is None:
             raise UnrenderableMail("invalid e-mail address")
         is_attendee = data.is_for_attendee
-        event, asks_for_code = data.event, _asks_to_confirm_order(data)
+        event, asks_for_code = data.event, _asks_to_confirm_order(data)  # true for a provisional order
         kind = NoticeKind.HELD if asks_for_code else NoticeKind(notice.kind)
         variant = _variant(data, kind, self._locale(event, person.locale), files, is_attendee=is_attendee)
         custom = self._custom_text(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
         shows_tickets = not variant.is_multi_date_invoice and not variant.transferred
-        tickets = _shown_tickets(data) if shows_tickets else []
+        tickets = _shown_tickets(data) if shows_tickets else []  # (index in the order, ticket) pairs
         admission_count = sum(ticket.admits for ticket in registration.tickets())
         lines = self._ticket_lines(tickets, data, kind)
-        shows_money = kind.spec.layout.seats and not (
+        shows_money = kind.spec.layout.seats and not (  # `seats`: this kind of mail can list tickets
             is_attendee or variant.is_multi_date_invoice or asks_for_code
         )
         balance = _balance(data, kind) if shows_money else None
@@ -203,6 +204,7 @@ class Renderer:
         if kind is not NoticeKind.MESSAGE:
             custom = self.custom_texts.find(event.organizer, kind, locale, default)
             has_note = any(change.note for change in variant.changes(event))
+            # Use the built-in text if the custom text would omit the organizer's note on a change.
             return None if has_note and custom and "change_note" not in custom.draft.text else custom
         custom = self.messages.find(notice, locale, default)
         if custom is None:

@@ -62,7 +62,8 @@ _REQUESTS: Final = Row(
                 )
             ],
             "VeltrixAcceptedBudgetBurns",
-            thresholds=good_below(0.0001, 0.00144),
+            # Red at 14.4 times the allowed error rate, where the critical alert fires.
+            thresholds=good_below(warning=0.0001, bad=0.00144),
             description="Of requests that write, over five minutes.",
         ),
         Panel(
@@ -71,7 +72,7 @@ _REQUESTS: Final = Row(
             Unit.SECONDS,
             _quantiles("veltrix_http_request_seconds", f"{_INSTANCE}, {_WRITES}"),
             "VeltrixDecidedBudgetBurns",
-            thresholds=good_below(0.25, 1),
+            thresholds=good_below(warning=0.25, bad=1),
             description="Includes the wait for the decision.",
         ),
         Panel(
@@ -100,7 +101,7 @@ _REQUESTS: Final = Row(
                 )
             ],
             "VeltrixEventLoopLag",
-            thresholds=good_below(0.5, 1),
+            thresholds=good_below(warning=0.5, bad=1),
             width=12,
         ),
     ],
@@ -128,7 +129,7 @@ _WAITING: Final = Row(
             Unit.SECONDS,
             _quantiles("veltrix_log_append_seconds"),
             "VeltrixAppendsSlow",
-            thresholds=good_below(0.05, 0.5),
+            thresholds=good_below(warning=0.05, bad=0.5),
         ),
         Panel(
             "Wait for a decision",
@@ -136,7 +137,7 @@ _WAITING: Final = Row(
             Unit.SECONDS,
             _quantiles("veltrix_decision_wait_seconds"),
             "VeltrixOldestUndecided",
-            thresholds=good_below(0.1, 1),
+            thresholds=good_below(warning=0.1, bad=1),
         ),
         Panel(
             "Waits by outcome",
@@ -164,7 +165,7 @@ _WAITING: Final = Row(
             Unit.NUMBER,
             [Query(f"veltrix_http_stream_clients{{{_INSTANCE}}}", "{{instance}}")],
             "VeltrixTurnedAway",
-            thresholds=good_below(16_000, 20_000),
+            thresholds=good_below(warning=16_000, bad=20_000),
         ),
     ],
 )
@@ -208,7 +209,7 @@ _REFUSED: Final = Row(
                 )
             ],
             "VeltrixAppendsFail",
-            thresholds=good_below(0.01, 1),
+            thresholds=good_below(warning=0.01, bad=1),
         ),
         Panel(
             "Keys in reserve for personal data",

@@ -71,10 +71,11 @@ class DebtorIndex:
         self._by_invoice: dict[tuple[str, int], list[Debtor]] = defaultdict(list)
         for debtor in debtors:
             for invoice in debtor.registration.invoices or ():
-                if not invoice.received:
+                if not invoice.received:  # skip the copy that came with a transferred ticket
                     self._by_invoice[_alphanumeric(invoice.full_prefix), invoice.number].append(debtor)
             self._by_amount[debtor.due_minor].append(debtor)
             if debtor.name_keys:
+                # All words of a name must match, so indexing the longest is enough.
                 self._by_word[max(debtor.name_keys, key=len)].append(debtor)
         self._prefix_lengths = sorted({len(prefix) for prefix, _ in self._by_invoice}, reverse=True)
         self._pair_by_amount: dict[int, list[Debtor]] = {}
@@ -107,7 +108,8 @@ class DebtorIndex:
         """
         debtors = dict[str, Debtor]()
         for match in _NUMBER.finditer(text) if self._by_invoice else ():
-            # Try each way to split the digits into the end of a prefix and an invoice number.
+            # Try each way to split the digits into the end of a prefix and an invoice number. For example,
+            # "GALA 270012" may be number 270012 with the prefix "GALA", or number 0012 with "GALA27".
             preceding_text = _alphanumeric(text[: match.start()])
             digits = match[0]
             candidates = (
@@ -119,6 +121,7 @@ class DebtorIndex:
                 for prefix_length in self._prefix_lengths
                 if number_length == len(digits) or (number_length < len(digits) and prefix_length)
             )
+            # The first (prefix, number) candidate that is a known invoice wins.
             for debtor in next(filter(None, map(self._by_invoice.get, candidates)), ()):
                 debtors[debtor.registration.id] = debtor
         return list(debtors.values())

@@ -73,6 +73,7 @@ class OccurrenceView(NamedTuple):
     """The abbreviated date, with the weekday."""
     time: str
     when: str
+    """The date and time together."""
     note: str
     """A text about availability, such as the number of free seats."""
     free: bool
@@ -80,6 +81,7 @@ class OccurrenceView(NamedTuple):
     title: str
     venue: str
     remote: RemoteTimes | None
+    """The times of an online event, for display in the visitor's time zone."""
 
 
 class CourseView(NamedTuple):
@@ -124,6 +126,7 @@ class SeriesPages:
         now_ms = self._clock.now_ms()
         upcoming = public_occurrences(series, now_ms)
         next_free = await self._next_occurrences(upcoming, only_free=not series.only_together)
+        # The first of these occurrences supplies the branding, texts and tickets of the page.
         candidates = next_free or [await self._last_occurrence(series)]
         await self._pages.load_branding(request, organizer, candidates[0].event.id)
         event, language = self._pages.translated(request, candidates[0].event), self._pages.language(request)
@@ -141,6 +144,7 @@ class SeriesPages:
             self._occurrence_view(request, event_state, course_state)
             for event_state in candidates[:_NEXT_SHOWN_MAX]
         ]
+        # A series with only a few upcoming occurrences lists them all instead of showing a calendar.
         listed = await self._short_list(request, upcoming, course_state) if next_free else []
         response = self._pages.page(
             request,
@@ -149,6 +153,7 @@ class SeriesPages:
             titles_differ=titles_differ(candidates, language),
             tickets=page_view.on_sale or [ticket for ticket in page_view.tickets if not ticket.locked][:1],
             head=self._head(request, url, candidates[:_NEXT_SHOWN_MAX]),
+            # Occurrences may have moved from their planned start (`at`), so describe the actual times.
             rule=describe_recurrence(
                 shift_recurrence(
                     series.calendar, ((occurrence.at, occurrence.starts) for occurrence in upcoming)
@@ -161,7 +166,7 @@ class SeriesPages:
             is_list=bool(listed),
             first=next((row for row in next_rows if row.free), None),
             several=len(next_free) > 1,
-            whole=course_state,
+            whole=course_state,  # the availability of a course, such as "free" or "full"; otherwise empty
             over=not next_free and await self._is_over(series),
             course=self._course_view(request, course) if course else None,
             **await self._pass_context(request, series, now_ms),

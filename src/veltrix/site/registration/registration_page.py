@@ -86,6 +86,7 @@ _MAILING_ACTIONS: Final = ("register", "paid", "address")
 _CURRENT_OR_FORMER_HOLDER: Final = Audience.HOLDER | Audience.FORMER_HOLDER
 _FORMER_HOLDER_ACTIONS: Final = ("refund_account", "invoice")
 """The actions that a former holder can still take."""
+# The values of `done` for an online payment that was not made, is in progress, or could not be started.
 _UNPAID_ACTIONS: Final = ("unpaid", "paying", "unopened")
 _HIDDEN_IF_EVENT_CANCELLED: Final = (*_UNPAID_ACTIONS, "paid", "visit", "date", "addons")
 """Actions whose confirmation message would be wrong for a cancelled event, whose registrations keep their
@@ -100,11 +101,11 @@ class _TranslatedEvent(NamedTuple):
     """A translation of the event `original`, with the derived data that all of its order pages share."""
 
     original: Event
-    event: Event
+    event: Event  # the translated copy
     view: EventPageView
-    facts: EventFacts
-    validity: ValidityLookup
-    skeletons: OrderSkeletons
+    facts: EventFacts  # the formatted time and place
+    validity: ValidityLookup  # finds when a ticket is valid
+    skeletons: OrderSkeletons  # cached HTML that similar orders share
 
 
 class RegistrationViewLoader:
@@ -143,6 +144,7 @@ class RegistrationViewLoader:
             orders_ahead = await self._waitlists.ahead(registration, access.cached_event.partition)
         elif registration.status is RegistrationStatus.WAITLISTED:
             orders_ahead = await queries.waiting_ahead(registration)
+        # Only recent versions of the business rules reduce the price of waitlisted tickets as days pass.
         may_be_prorated = event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED
         if may_be_prorated and await self._gateway.has_rules(
             access.cached_event.partition, Fix.UNIFORM_SALE_CHECKS.since

@@ -33,14 +33,14 @@ def profile(*failures: Failure, behaviour: Behaviour = BEHAVIOUR) -> Profile:
 
 def failure(stops: Stops, every_days: float, length_s: float, **overrides: object) -> Failure:
     """Return a failure whose outage lasts exactly `length_s` seconds."""
-    spread = (length_s, length_s, length_s)
+    min_median_max_s = (length_s, length_s, length_s)
     return msgspec.convert(
         {
             "cause": "it",
             "source": "a test",
             "stops": stops,
             "every_days": every_days,
-            "recovery_s": spread,
+            "recovery_s": min_median_max_s,
             **overrides,
         },
         Failure,
@@ -81,6 +81,7 @@ def test_processing_outage_delays_decisions_but_refuses_nothing():
     """The log still accepts commands, and those from the outage's last second are decided in time."""
     outcome = simulate_runs(profile(failure(Stops.DECIDING, every_days=1.0, length_s=20.0)))
     assert outcome.refused == 0
+    # 0.2 commands per second are late for 19 of the 20 s, and briefly while the backlog drains.
     assert outcome.decided_late == pytest.approx(outcome.failures * 0.2 * 19.2, rel=0.1)
 
 
@@ -112,6 +113,10 @@ def test_asynchronous_replication_loses_acknowledged_commands():
 
 
 def test_retries_without_deduplication_execute_commands_twice():
+    """Each outage affects 120 commands, and all take effect after their client has timed out and retried.
+
+    The commands of the 3 s before each outage are also processed again (`repeats_s`).
+    """
     without_dedupe = Behaviour(
         held_s=0, patience_s=30, dedupe=False, decided_late=0, decided_per_s=100, executed_late=1.0
     )

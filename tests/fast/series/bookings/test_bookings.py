@@ -88,8 +88,9 @@ async def test_one_confirmation_mail_links_to_all_dates():
         html = mail.get_body(("html",)).get_content()
         assert all(item["url"] in html for item in created["dates"])
         assert text.count("/r/") == 1
-        assert html.count('<a class="fill"') == 1
+        assert html.count('<a class="fill"') == 1, "the mail has one main button"
         assert "Paid: €75" in text
+        # A booking of a single date adds no combined mail.
         single = (
             await book(platform, booking_body(await open_dates(platform, [3], slug="single"), "Bo"))
         ).json()

@@ -80,9 +80,12 @@ async def test_offline_check_in_validates_time_slots(tab):
         await tab.open(url + helper_url[helper_url.index("/door/") :])
         await tab.fill({"Your name": "Tom"})
         await tab.follow("Start")
+        # Wait until the page is stored for offline use.
         await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
         await tab.offline(True)
         results = []
+        # Each pass scans and then selects the next list. So Ada is scanned at the entrance (too early), at
+        # the roof (not booked), and at the tour (too early).
         for key in "roof", "tour", "roof":
             results.append(await scan(tab, registration["seats"][0]["ticket"]))
             await tab.click("Next")
