@@ -42,17 +42,19 @@ class DoorRights:
         covered too, because their buyers come for refunds.
         """
         type_keys = [ticket.category for ticket in items]
-        slot_rows = [slot.row for ticket in items if (slot := find_slot(spec, ticket.slot))]
-        slot_days = {row.day for row in slot_rows}
+        booked_rows = [slot.row for ticket in items if (slot := find_slot(spec, ticket.slot))]
+        booked_days = {row.day for row in booked_rows}
         has_entry_time = bool(items[0].slot)
 
         def list_covers_ticket(list_key: str) -> bool:
+            # A ticket with an entry time counts only on the days of its slots.
             if spec.day(list_key):
-                return list_key in slot_days or (not has_entry_time and spec.day_admits(list_key, type_keys))
-            if slot_rows and any(
-                row.key == list_key for row in spec.slot_rows
-            ):  # the ticket type is ambiguous
-                return any(row.key == list_key for row in slot_rows)
+                return list_key in booked_days or (
+                    not has_entry_time and spec.day_admits(list_key, type_keys)
+                )
+            # Several rows of slots can share a ticket type, so the list of a row goes by the booked slots.
+            if booked_rows and any(row.key == list_key for row in spec.slot_rows):
+                return any(row.key == list_key for row in booked_rows)
             check_in_list = spec.check_in_list(list_key)
             return check_in_list is not None and check_in_list.admits(type_keys)
 

@@ -45,7 +45,7 @@ def read_people(text: str) -> Iterator[PastedPerson]:
     text = text.replace("\r\n", "\n").translate(_TO_ASCII)
     text = _QUOTED_CELL.sub(lambda cell: cell[0].replace("\n", " "), text)
     lines = _WRAPPED_NAME.sub(r"\1 ", _REPEATED_LINK.sub(r"\1", text)).split("\n")
-    matcher = HeadingMatcher(ReadOptions({}, [], len(lines)))
+    matcher = HeadingMatcher(ReadOptions(categories={}, questions=[], rows_max=len(lines)))
     candidates = (
         index for index, line in enumerate(lines) if "@" not in line and _MAY_BE_HEADINGS.search(line)
     )
@@ -62,7 +62,8 @@ def read_people(text: str) -> Iterator[PastedPerson]:
 def _rows(lines: Sequence[str]) -> tuple[list[list[str]], str]:
     """The rows and their separator; no rows if the lines are no table."""
     try:
-        return read_delimited("\n".join(lines), len(lines), lambda _: 0, damaged=True)[:2]
+        # A constant `score` favours no row as the heading, and `damaged` tolerates stray quotation marks.
+        return read_delimited("\n".join(lines), rows_max=len(lines), score=lambda _: 0, damaged=True)[:2]
     except UnreadableFile:
         return [], ""
 
@@ -83,8 +84,10 @@ def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
     previous_lacks_name = False
     for line in filter(str.strip, _join_name_cells(lines)):
         has_one_address = line.count("@") == 1 and "," not in line.strip(", ")
+        # Text without an address, such as a lone name, comes back as an invalid `person.address`.
         for person in read_line(line):
             is_bare_address = has_one_address and "@" in person.address and not person.name
+            # Use the previous line if it resembles the address, or looks like a full name ("Ada Lovelace").
             if (
                 pending_name
                 and is_bare_address
@@ -112,7 +115,7 @@ def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
 
 def _join_name_cells(lines: Sequence[str]) -> Iterator[str]:
     """Join the cells `Juan Carlos` and `Ortega` if other lines show that their columns make up a name."""
-    given_name_columns = {}
+    given_name_columns = {}  # the column of the given name, by the line's number of cells
     for line in lines[:_SAMPLE_ROWS]:
         cells = _CELL_END.split(line)
         name = next(read_line(line), PastedPerson("", "")).name

@@ -27,6 +27,7 @@ from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
 from veltrix.texts import texts
 
 _TEXT, _DAY, _PRICE = ColumnType.TEXT, ColumnType.DAY, ColumnType.PRICE
+# "about" is the number of the invoice that a document refers to, and "gift" the donated part of its amount.
 _DOCUMENT_COLUMNS: Final = {
     "number": _TEXT, "date": _DAY, "event": _TEXT, "buyer": _TEXT, "country": _TEXT, "vat_id": _TEXT,
     "about": _TEXT, "gift": _PRICE, "rate": ColumnType.NUMBER, "currency": _TEXT, "net": _PRICE,
@@ -44,6 +45,7 @@ _OPEN_INVOICE_COLUMNS: Final = {
     "number": _TEXT, "date": _DAY, "due": _DAY, "event": _TEXT, "buyer": _TEXT, "currency": _TEXT,
     "amount": _PRICE,
 }  # fmt: skip
+# Money at a payment provider that no order accounts for, as after restoring a backup.
 _UNACCOUNTED_COLUMNS: Final = {
     "date": _DAY,
     "source": _TEXT,
@@ -65,7 +67,8 @@ _TRANSACTION_COLUMNS: Final = {
     "date": _DAY, "provider": _TEXT, "kind": _TEXT, "reference": _TEXT, "transaction": _TEXT,
     "currency": _TEXT, "amount": _PRICE, "fee": _PRICE,
 }  # fmt: skip
-# The rows of the totals sheet.
+# The rows of the totals sheet. "credited" sums credit notes without a refund, and "not_offset" the
+# chargebacks by which the money still differs from the invoices.
 _TOTALS_SHOWN_IF_NONZERO: Final = ("gifts", "credited", "chargebacks", "not_offset")
 _TOTALS_ALWAYS_SHOWN: Final = (
     *("invoices", "cancellations", "payments", "refunds"),
@@ -113,10 +116,11 @@ def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
             for day, entry, item in books.unaccounted
         ]
         yield sheet("unaccounted", _UNACCOUNTED_COLUMNS, rows)
-    if report.has_old_layout:
+    if report.has_old_layout:  # a month that release 0.8.0 closed has none of the following sheets
         return
     yield sheet("sales", _SALE_COLUMNS, _sale_rows(books, language))
     yield sheet("owed", _OPEN_AMOUNT_COLUMNS, _owed_rows(books, language))
+    # The last two sheets come from the payment providers' statements. A row names each unread statement.
     if rows := [[labels[name], *amount] for name, *amount in books.provider.lines()]:
         if books.provider.is_itemized and len(books.provider.statements) > 1:
             rows += [

@@ -1,9 +1,12 @@
-"""Checks draws (ticket lotteries) against `docs/api/draw-protocol.md`, using only the ledger's facts.
+"""Checks draws (ticket lotteries) against `docs/api/draw-protocol.md`, using only the stored changes (facts).
 
-A draw commits to a secret, closes its list of entries, and then reveals the secret. The secret and a public
-randomness beacon determine the order in which entries get seats. The audit deliberately does not use the
-business rules' code, so that it can detect bugs there. `veltrix audit` and the simulator both use it. Each
-check yields a message per problem.
+A draw first publishes the hash of a secret (the commitment), and later closes its list of entries. It then
+picks a future round of a public randomness beacon, which emits one unpredictable signature per round. To be
+sure that the round is in the future, the draw asks a relay (a server of the beacon) for the latest one.
+Finally, the revealed secret, the list and that signature determine the order in which entries get seats.
+
+The audit deliberately does not use the business rules' code, so that it can detect bugs there. `veltrix
+audit` and the simulator both use it. Each check yields a message per problem.
 """
 
 from __future__ import annotations
@@ -30,6 +33,7 @@ class _Draw:
 
     terms: Draw
     progress: DrawProgress | None = None
+    """The draw's recorded state; None until the list is closed."""
     listed_entries: dict[str, Entry] = field(default_factory=dict)
     """The entries on the draw's list, by registration id."""
     undecided: dict[str, int] = field(default_factory=dict)
@@ -43,6 +47,7 @@ class _Draw:
     removed_count: int = 0
     """How many entries were permanently removed before the list closed."""
     last_arrival: int = -1
+    """The arrival number (position in the event's queue) of the entry that was decided last."""
 
 
 class DrawAudit:
@@ -105,6 +110,7 @@ class DrawAudit:
         signature = progress.signature
         if protocol.commitment(secret, draw.terms.chain_hash) != draw.terms.commitment:
             yield "the secret is not the one of the commitment"
+        # The draw uses no beacon, or the organizer gave up waiting for it.
         if progress.round is None or progress.given_up_ms is not None:
             if signature is not None:
                 yield "a draw without the beacon has a signature"
@@ -125,6 +131,7 @@ def _check_closing(draw: _Draw, progress: DrawProgress, now_ms: int) -> Iterator
         yield f"the list is not that of the {len(draw.listed_entries)} entries"
     if len({entry.mailbox for entry in draw.listed_entries.values()}) != len(draw.listed_entries):
         yield "a mailbox is on the list twice"
+    # The list publishes how many entries were withdrawn, cancelled or erased (the reasons in `SKIPPED`).
     if (
         progress.removals
         and sum(progress.removals[reason] for reason in protocol.SKIPPED) != draw.removed_count

@@ -27,10 +27,11 @@ class HeaderFault(ValueError):
 
 
 _STRONG_CHARS: Final = limits.PUBLIC_KEY_MIN_BITS // 6 + 1
-"""The minimum length of a strong key, at 6 bits per base64 character."""
+"""The minimum length of an unguessable Idempotency-Key from a public client, at 6 bits per character."""
 _SF_STRING = re.compile(r'"((?:[ !#-\[\]-~]|\\["\\])*)"(?:\s*;.*)?')
 """A quoted string of a structured field (RFC 8941), with optional parameters."""
 _BARE = re.compile(r"[!#-~][!-~]*")
+"""An unquoted key: printable ASCII without spaces that does not begin with a quotation mark."""
 is_bare_key: Final = re.compile(rb"[!#-~][!-~]{0,%d}" % (limits.HEADER_VALUE_MAX_CHARS - 1)).fullmatch
 """Matches an Idempotency-Key without quotes, the most common form."""
 REPLAYED: Final = (b"idempotent-replayed", b"true")
@@ -118,11 +119,16 @@ def locale_for(preferred: Sequence[str], title: Text, offered: tuple[str, ...] =
 def _locale_for(
     preferred: tuple[str, ...], default: str, translated: tuple[str, ...], offered: tuple[str, ...]
 ) -> str:
-    supported = language_of(*preferred, default, among=offered)
+    mail_language = language_of(*preferred, default, among=offered)
+    # Prefer a tag into which the title is translated, provided that it selects the same mail language.
     for tag in preferred:
-        if best_tag((tag,), translated) is not None and language_of(tag, default, among=offered) == supported:
+        if (
+            best_tag((tag,), translated) is not None
+            and language_of(tag, default, among=offered) == mail_language
+        ):
             return tag
-    matching_tag = best_tag((supported,), preferred)
+    # Otherwise keep the client's own variant of the mail language, such as "de-AT" for "de".
+    matching_tag = best_tag((mail_language,), preferred)
     return matching_tag or next(iter(preferred), default)
 
 

@@ -108,17 +108,18 @@ async def place_fifteen_orders(bookkeeper, event, other_event):
     ]
     (lea, lea_due), (max_, _), (noa, noa_due), (oto, _) = orders
     await bookkeeper.record_payment(lea, lea_due)
-    await bookkeeper.record_payment(max_, 12345)
+    await bookkeeper.record_payment(max_, 12345)  # only a part of the price
     await bookkeeper.record_payment(noa, noa_due)
     await platform.organizer.post(f"/v1/events/{other_event}/cancel")
 
     async def max_invoice_is_corrected():
         documents = (await platform.organizer.get(f"/v1/registrations/{max_}/invoices")).json()["items"]
+        # After the original invoice and its credit note comes a new invoice for what Max has paid.
         return [document["total_minor"] for document in documents][2:] == [12345]
 
     async def oto_owes_nothing():
         documents = (await platform.organizer.get(f"/v1/registrations/{oto}/invoices")).json()["items"]
-        return len(documents) == 2
+        return len(documents) == 2  # the unpaid invoice and its credit note
 
     await eventually(max_invoice_is_corrected)
     await eventually(oto_owes_nothing)

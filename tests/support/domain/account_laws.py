@@ -19,6 +19,7 @@ from veltrix.domain.money.allocation import rates_of, settle
 from veltrix.domain.rules.bridge.accounts import _full_account, account_of
 
 EXTERNAL_POTS = (Pot.OUTSIDE, Pot.TRANSIT)
+"""Money outside any account: with the payer, or on its way between two registrations."""
 
 
 def check_account(event, registration):
@@ -30,12 +31,17 @@ def check_account(event, registration):
     if event.status is not EventStatus.CANCELLED:
         assert account.total_minor() == registration.total_minor()
     assert all(row.amount_minor > 0 for row in (*account.funds, *account.charges))
+    # Money may be `UNASSIGNED` only while a command is being decided.
     assert {funds.pot for funds in account.funds}.isdisjoint({*EXTERNAL_POTS, Pot.UNASSIGNED})
-    unpaid = Counter({(c.seat, c.order, c.pot): c.amount_minor for c in account.charges})
+    # Subtract from each charge the funds that pay for it. `seat` is the ticket's number.
+    unpaid = Counter(
+        {(charge.seat, charge.order, charge.pot): charge.amount_minor for charge in account.charges}
+    )
     for funds in account.funds:
         if funds.pot in (Pot.PRICE, Pot.FEE):
             unpaid[funds.seat, funds.order, funds.pot] -= funds.amount_minor
     assert min(unpaid.values(), default=0) >= 0, "no charge is paid more than once"
+    # The money set aside for refunds equals the refunds that are under way.
     sending = [refund for refund in account.refunds if refund.status is RefundStatus.SENDING]
     assert account.funds_minor(Pot.SENDING) == sum(refund.amount_minor for refund in sending)
     if account.due_minor():
@@ -50,6 +56,7 @@ def check_account(event, registration):
             derived.charges, set(derived.funds), derived.payments, derived.refunds,
         ), "account_of must match the full derivation"  # fmt: skip
     else:
+        # `settle` updates the charges and assigns funds to them. A stored account is already settled.
         resettled = copy(registration)
         settle(event, resettled)
         assert set(resettled.account.funds) == set(account.funds), "settling again moves nothing"
@@ -60,23 +67,23 @@ class JournalSums:
     """Running totals of journal rows. Facts from older rules have no rows, so theirs are derived."""
 
     def __init__(self):
-        self.sums = defaultdict(Counter)
-        self.transit = Counter()
-        self.accounts = {}
+        self.sums = defaultdict(Counter)  # the totals of charges and funds, by registration id
+        self.transit = Counter()  # the money between two registrations, by payment id
+        self.accounts = {}  # the latest account, by registration id
 
     def add(self, event, fact):
         """Assert that the registration's rows so far add up to its account."""
         registration, charges, entries = fact.registration, fact.charges, fact.entries
         check_account(event, registration)
         account = (
-            Account("")
+            Account(order="")
             if registration.is_test_mode
             else account_of(event.spec, registration).without_test_payments()
         )
         if registration.account is UNSET:
-            before = self.accounts.get(registration.id, Account(""))
-            charges = charges_between(before, account, "")
-            entries = entries_between(before, account, "")
+            before = self.accounts.get(registration.id, Account(order=""))
+            charges = charges_between(before, account, today="")
+            entries = entries_between(before, account, today="")
         self.accounts[registration.id] = account
         sums = self.sums[registration.id]
         for charge in charges:

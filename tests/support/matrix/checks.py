@@ -59,8 +59,9 @@ def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: lis
     expect("the total", amount("total", *active), amount("total", *were_active))
     if shop.cell.way is Way.LATE_PAYMENT:
         expect("the refund of the late payment", amount("refund", *orders), amount("paid", *orders))
-    has_room = shop.sale.quota and not shop.sale.is_step_sold_out
-    if shop.cell.way in (Way.WAITLIST, Way.DRAW) and has_room and len(shop.sale.days) > 1:
+    has_free_seats = shop.sale.quota and not shop.sale.is_step_sold_out
+    # A waiting order that gets none of a multi-day event's free seats must be cancelled, not left waiting.
+    if shop.cell.way in (Way.WAITLIST, Way.DRAW) and has_free_seats and len(shop.sale.days) > 1:
         expect("the status", [order["status"] for order in orders], ["cancelled"])
         expect("a mail says so", any("cancelled" in mail.text for mail in mails), True)
 
@@ -78,6 +79,7 @@ async def check_order(shop: Shop, order: Json, outcome: Outcome) -> None:
     if "hall" in shop.sale.event:
         seats = {item.get("spot") for item in active_items_of(order)} - {None}
         expect("the number of reserved seats", len(seats), len(admission_tickets) * shop.sale.admits)
+        # Collect (ticket number, row) pairs. A group that sits together, as it must, gives only one pair.
         rows = {
             (item.get("part_of", item["number"]), item["spot"].rpartition("/")[0])
             for item in active_items_of(order)
@@ -114,6 +116,7 @@ async def _check_answers(shop: Shop, order: Json, outcome: Outcome) -> None:
 
 
 async def _check_code_uses(shop: Shop, order: Json, outcome: Outcome) -> None:
+    # After a change of date, the use stays counted at the date that was bought first, `events[1]`.
     event = shop.events[1] if shop.cell.way in DATE_CHANGES else order["event"]
     code = await shop.post(f"/v1/events/{event}/codes", {"code": CODE}, public=True)
     expect(

@@ -21,6 +21,7 @@ from veltrix.ports.notification.notices import Delivery, NoticeFilter
 from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
 
 KEY = b"s" * 32
+"""The key that encrypts the endpoints' signing secrets."""
 DOWN = Attempt(SendOutcome.NOT_SENT, "connection refused")
 OK = Attempt(SendOutcome.ACCEPTED, code=200)
 
@@ -65,15 +66,24 @@ class WebhookHarness:
         organizer = harness.facts[0].fact.organizer
         for endpoint in endpoints:
             await notification_settings.put_endpoint(replace(endpoint, organizer=organizer))
-            sealed = encrypt_secret(b"whsec_c2VjcmV0", KEY, b"n" * 12, endpoint.id, f"sec_{endpoint.id}")
+            encrypted = encrypt_secret(
+                b"whsec_c2VjcmV0", KEY, nonce=b"n" * 12, owner=endpoint.id, name=f"sec_{endpoint.id}"
+            )
             await notification_settings.add_secret(
-                SigningSecret(f"sec_{endpoint.id}", endpoint.id, Scheme.V1, sealed, 1)
+                SigningSecret(f"sec_{endpoint.id}", endpoint.id, Scheme.V1, encrypted, created_ms=1)
             )
         poster = ScriptedPoster(answer)
-        parts = harness.new_process(
-            stores=NotificationStores(notification_settings, store, store, poster, KEY), **changes
+        components = harness.new_process(
+            stores=NotificationStores(
+                notification_settings,
+                deliveries=store,
+                action_executor=store,
+                webhook_transport=poster,
+                secret_key=KEY,
+            ),
+            **changes,
         )
-        return cls(harness, store, notification_settings, poster, parts, event, organizer)
+        return cls(harness, store, notification_settings, poster, components, event, organizer)
 
     async def register(self, count: int) -> None:
         """Register `count` people, and plan their notices."""
@@ -100,4 +110,4 @@ class WebhookHarness:
 def endpoint(name: str = "ep_1", *kinds: str, ordered: bool = False) -> Endpoint:
     """Build an endpoint that subscribes to `kinds`, by default to confirmed registrations."""
     wanted = frozenset(kinds or (FactKind.REGISTRATION_CONFIRMED.value,))
-    return Endpoint(name, "", f"https://example.org/{name}", wanted, ordered)
+    return Endpoint(name, "", f"https://example.org/{name}", wanted, ordered)  # `build` sets the organizer

@@ -82,6 +82,7 @@ def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
 
 
 def _usable_until_ms(event: EventState, order: Registration, tickets: list[Ticket]) -> int:
+    """Return when the last of these tickets becomes useless, because its days or its time slot are over."""
     return max(
         [event.lapses.ticket_until_ms(order, ticket, SalesChannel.RESERVATION) for ticket in tickets],
         default=0,
@@ -91,7 +92,8 @@ def _usable_until_ms(event: EventState, order: Registration, tickets: list[Ticke
 def grant_grace(context: Context, after: Registration) -> bool:
     """Start the grace period of holds whose bank transfer is now overdue.
 
-    Return whether the deadline moved.
+    The missed deadline is stored as `missed_ms`, which prevents a second grace period. Return whether the
+    deadline moved.
     """
     spec = context.event.spec
     payment = after.payment
@@ -99,12 +101,14 @@ def grant_grace(context: Context, after: Registration) -> bool:
     if not (spec.transfer_grace_days and due_ms and payment and payment.method is PaymentMethod.TRANSFER):
         return False
     until_ms = grace_end_ms(spec, due_ms)
+    # Newer rules end the grace period early if the tickets can no longer be used.
     if context.has(Fix.UNIFORM_SALE_CHECKS):
         due_addons = [ticket for ticket in after.seats if ticket.held_until_ms == due_ms]
         held = after.tickets() if after.status is RegistrationStatus.HELD else due_addons
         until_ms = min(until_ms, _usable_until_ms(context.event_state, after, held))
     # Older rules give no grace period to an unfinished booking of several dates.
     is_excluded = is_incomplete(after) and not context.has(Fix.BOOKING_BY_TRANSFER)
+    # A provisional hold is a short one that waits for the buyer to confirm their e-mail address.
     if until_ms <= context.now_ms or is_provisional(after) or is_excluded:
         return False
     if after.status is not RegistrationStatus.HELD:

@@ -23,10 +23,12 @@ from veltrix.ports.notification.notices import Result
 VIOLATIONS_MAX: Final = 50
 """The maximum number of violations recorded per run."""
 _LEDGER_WRITE_METHODS: Final = ("commit", "take_over", "rebind", "relayed")
+"""The ledger's writes: store decisions, change a partition's owner, switch logs, mark facts as published."""
 
 
-def _pool(name: tuple[str, str], pool: PoolRecord) -> Pool:
-    return Pool(*name, pool.capacity, pool.taken, pool.ceiling)
+def _pool(event_and_key: tuple[str, str], pool: PoolRecord) -> Pool:
+    """Convert a stored capacity pool for the checks. Its `ceiling` is the most seats that may be taken."""
+    return Pool(*event_and_key, pool.capacity, pool.taken, pool.ceiling)
 
 
 class EngineObserver:
@@ -43,11 +45,16 @@ class EngineObserver:
         self._cluster = cluster
         self._ledger: Any = cluster.engines.ledger
         self._monitor = LedgerMonitor()
+        # By partition: its head (owner and position), decision count and fact count at the last check.
         self._heads: dict[int, tuple[PartitionHead, int, int]] = {}
+        # The capacity pools at the last check, by (event id, pool key).
         self._pools: dict[tuple[str, str], PoolRecord] = {}
+        # By partition: the sequence number of the last fact whose notices are queued.
         self._planned_seqs: dict[int, int] = {}
+        # By partition: the sequence number up to which all facts are published, and those beyond a gap.
         self._published_seqs: dict[int, int] = {}
         self._out_of_order: dict[int, set[int]] = defaultdict(set)
+        # When each log record was appended, by (partition, offset).
         self.appended_s: dict[tuple[int, int], float] = {}
         log: Any = cluster.engines.log
         log.append = self._wrap_append(log.append)
@@ -89,7 +96,7 @@ class EngineObserver:
         async def write(*args: Any) -> Any:
             try:
                 result = await original(*args)
-            except Fenced:
+            except Fenced:  # the writer does not own the partition
                 if name == "take_over":
                     self._check_fenced_takeover(*args)
                 raise

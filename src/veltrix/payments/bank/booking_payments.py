@@ -1,10 +1,11 @@
-"""Splits a bank transfer among the registrations of a booking (several occurrences of a series booked at
-once).
+"""Splits a bank transfer among the registrations of a booking (several dates of a series booked at once).
 
-The payment reference names one registration, but the amount covers all of them.
+For example, a buyer pays €60 for three dates (occurrences) at €20. The payment reference names only one of
+the three registrations, but each must receive €20.
 
-`OrderOccurrences` lists a buyer's registrations: those still `held`, and those `transferred` to somebody
-else, for which the buyer may still owe money. A `payer` is the id of the buyer's order.
+`OrderOccurrences` lists a buyer's registrations: `held` are those that the buyer still owns, and
+`transferred` those given to somebody else, for which the buyer may still owe money. A `payer` is the id of
+the buyer's order.
 """
 
 from __future__ import annotations
@@ -60,10 +61,11 @@ class BookingTransferAllocator:
         # An earlier attempt has already submitted this payment.
         if await self._queries.decision(command_id) is not None:
             return True
-        is_after_cancellation = registration.status is RegistrationStatus.CANCELLED and all_cancelled(
+        is_booking_cancelled = registration.status is RegistrationStatus.CANCELLED and all_cancelled(
             order.held
         )
-        if not _due_on_other_registrations(order, registration) and not is_after_cancellation:
+        # Treat it as the booking's payment if other dates are unpaid, or if the whole booking is cancelled.
+        if not _due_on_other_registrations(order, registration) and not is_booking_cancelled:
             return False
         payment = SharedPayment(
             "recordPayment", command.amount_minor, command.reference, MoneySource.TRANSFER,
@@ -93,11 +95,12 @@ def manual_payment_amounts(order: OrderOccurrences, referenced: BookedOccurrence
     amounts, legacy_shares = Counter[str](), list[PaymentLine]()
     for occurrence in occurrences.values():
         for line in filter(_is_manual, occurrence.statement.payments):
-            # Shares recorded by older releases have no common payment id, so their totals must be guessed.
+            # `is_converted` detects shares recorded by older releases. They have no common payment id, so
+            # their totals must be guessed.
             if len(occurrences) > 1 and is_converted(occurrence.registration, line.payment):
                 legacy_shares.append(line)
             else:
-                amounts[line.payment.id] += line.held_minor
+                amounts[line.payment.id] += line.held_minor  # the part that was not refunded
     return {*amounts.values(), *possible_amounts(legacy_shares)}
 
 

@@ -1,7 +1,11 @@
 """Limits a refund file (a SEPA batch for the bank) while an upgrade from release 0.7.0 is incomplete.
 
-That release supports only one entry and one bank transfer per registration, and an entry can refer to at most
-one payment. The remaining refunds are left for the next file.
+A `BankRefund` is one transfer in the file. It has a `RefundPart` for each registration that it covers, and a
+part's `routes` are the payments that it pays back.
+
+Release 0.7.0 can record only one refund per registration and file, and that refund can name at most one
+payment. For example, if €30 and €10 are owed from two of a registration's three payments, this file refunds
+the €30. The €10 is left for the next file.
 """
 
 from __future__ import annotations
@@ -13,7 +17,7 @@ from veltrix.payments.bank.refund_list import BankRefund, RefundPart
 
 
 def limit_for_legacy_rules(refunds: Iterable[BankRefund]) -> Iterator[BankRefund]:
-    """Yield refunds that share no registration, each reduced to what one entry can record."""
+    """Yield refunds that share no registration, each reduced to what release 0.7.0 can record."""
     used_registrations = set[str]()
     for refund in refunds:
         registrations = {refund.registration.id, *(part.occurrence.registration.id for part in refund.parts)}
@@ -28,8 +32,9 @@ def refunded_payment_reference(part: RefundPart) -> str:
     The result is empty if the refund covers all payments, or if none of its payments has a reference.
     """
     registration, event = part.occurrence
-    lines_with_money = [line for line in statement_of(event, registration).payments if line.held_minor]
-    if len(lines_with_money) == len(part.routes):
+    # A statement line describes one payment: `held_minor` is not refunded yet, and `owed_minor` is due back.
+    unrefunded_lines = [line for line in statement_of(event, registration).payments if line.held_minor]
+    if len(unrefunded_lines) == len(part.routes):
         return ""
     lines_with_reference = [route.line for route in part.routes if route.line.payment.reference]
     return (

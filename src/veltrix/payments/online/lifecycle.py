@@ -1,5 +1,8 @@
 """Drives an online payment from checkout to completion.
 
+A checkout is the provider's payment page. A payment is `WAITING` until its checkout exists, then `OPEN`, and
+finally `PAID` or `CLOSED`.
+
 A payment is a stored record with a due time (0: no work). When it is due, any process polls the provider and
 submits the resulting command. Webhooks and facts (recorded changes of registrations) make it due early. Steps
 can be repeated after a crash, because request and command ids are derived from the payment's id.
@@ -82,12 +85,14 @@ _log = get_logger("registration")
 
 _RETRY_DELAY_MS: Final = 2_000
 _MAX_WAIT_S: Final = 2.0
-"""How long a person's request waits for the throttle."""
+"""How long a buyer's request may wait for the provider's rate limit. Beyond that, the payment is queued."""
 _MIN_POLL_GAP_MS: Final = 5_000
 _MIN_CHECKOUT_LIFETIME_MS: Final = 31 * 60_000
+"""Stripe rejects a checkout that expires within 30 minutes. One minute is added as a margin."""
 _TAKEOVER_ROUNDS: Final = 8
-"""An upper bound for the steps needed to withdraw a requested refund and book the provider's."""
+"""The most steps that `take_over` runs after a restore to match a payment's refunds with the provider's."""
 _OPEN_COMMAND_TIMEOUT_MS: Final = 60_000
+"""How long a new payment waits for its `OpenPayment` command to be accepted, before it is discarded."""
 _DAY_MS: Final = limits.DAY_MS
 
 Submit = Callable[[OpenPayment], Awaitable[object]]
@@ -113,7 +118,7 @@ class OnlinePayments:
         gateway: CommandGateway,
         rates: Mapping[str, RateLimit],
     ) -> None:
-        self._rates = rates
+        self._rates = rates  # the rate limit of each provider
         self._ports = ports
         self._links = links
         self._webhooks = webhooks
@@ -189,6 +194,7 @@ class OnlinePayments:
             raise Problem("no_payment_account")
         closes_ms = self._ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
         payment = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
+        # The payer is the current holder: `box` is their encrypted data, and `person` their hashed address.
         payment.payer, payment.person, payment.on_page = registration.box, registration.person, on_page
         payment.account = account.id
         payment.orders = {booked.id: order_of(booked) for booked in unpaid}

@@ -102,8 +102,9 @@ class PaymentTakeover:
         """Schedule a full comparison of every organizer's accounts."""
         now_ms = self._clock.now_ms()
         comparisons = self._store.comparisons
+        # Cover the period in which payments are still tracked, up to a minute after the restore.
         since_ms = now_ms - limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS
-        value = Comparison(since_ms, now_ms + limits.COMPARED_LATER_MS)
+        value = Comparison(since_ms, until_ms=now_ms + limits.COMPARED_LATER_MS)
         # Account records are always due, so this query lists the accounts of all organizers.
         for account in await self._payments.accounts.records.due(now_ms, limits.ORGANIZERS_CHECKED_MAX):
             organizer = account.document.organizer
@@ -118,6 +119,8 @@ class PaymentTakeover:
         organizer = record.document.organizer
         comparison = record.value
         account = await self._payments.accounts.current_account(organizer)
+        # `record.id` names the provider account to compare, which `resolve` finds among the organizer's
+        # current and earlier accounts. Stop if the organizer has no account at that provider any more.
         if account is None or not account.accounts_at(account.resolve(record.id).provider):
             return await self._end(record)
         try:
@@ -132,6 +135,7 @@ class PaymentTakeover:
         now_ms = due_ms = self._clock.now_ms()
         comparison = replace(comparison, after=next_cursor, problem="")
         if not next_cursor:
+            # `until_ms` is about the time of the restore. Finish once all checkouts from then have expired.
             if now_ms > comparison.until_ms + _MAX_CHECKOUT_LIFETIME_MS:
                 return await self._end(record)
             # Checkouts that were open at the restore may still be paid, so repeat at growing intervals.

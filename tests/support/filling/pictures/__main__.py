@@ -1,4 +1,9 @@
-"""Takes the screenshots for the manual and the README: `make pictures [SCENES="a b"]`."""
+"""Takes the screenshots for the manual and the README: `make pictures [SCENES="a b"]`.
+
+The script starts a server with sample data and signs in. For each scene in `scenes.py`, it opens a page,
+performs the scene's steps, and captures the elements that match the CSS selector `scene.part`. Placeholders
+such as `$concert` in paths and inputs stand for values from the sample data.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +29,7 @@ from veltrix.ops.stores import documents
 from veltrix.planning.store import save_calibration
 
 QUALITIES = (90, 80, 70, 55, 40)
+"""The WebP qualities to try, best first."""
 SETTLE_S = 0.8
 """The pause after each step, which outlasts the pages' preview debounce and animations."""
 MAIL_SETTINGS = """
@@ -50,14 +56,19 @@ BOUNDING_BOX_JS = """((selector) => {
 """JavaScript that returns the padded bounding box of a selector's elements, clipped to the window."""
 
 
-async def perform(tab: Browser, step: Step, names: dict[str, str]) -> None:
+async def perform(tab: Browser, step: Step, placeholders: dict[str, str]) -> None:
+    """Perform a step: a string is a label to click, `Follow` leads to another page, and a dict fills fields.
+
+    The dict maps labels to values. A single space presses the space bar, and a trailing newline presses
+    Enter.
+    """
     if isinstance(step, str):
         await tab.click(step)
     elif isinstance(step, Follow):
         await tab.follow(step.label)
     else:
         for label, template in step.items():
-            value = Template(template).substitute(names)
+            value = Template(template).substitute(placeholders)
             await tab.focus(label)
             if value == " ":
                 await tab.press(" ")
@@ -70,15 +81,15 @@ async def perform(tab: Browser, step: Step, names: dict[str, str]) -> None:
     await tab.until("document.readyState === 'complete' && !document.querySelector('[aria-busy]')")
 
 
-async def take_screenshot(tab: Browser, url: str, scene: Scene, names: dict[str, str]) -> bytes:
+async def take_screenshot(tab: Browser, url: str, scene: Scene, placeholders: dict[str, str]) -> bytes:
     """Return the scene's screenshot in the best quality that fits into `BYTES_MAX`."""
     is_phone = scene.width == PHONE_WIDTH
     await tab.emulate(
         width=scene.width, height=scene.height_max if is_phone else 1200, dark=False, language="en"
     )
-    await tab.open(url + Template(scene.path).substitute(names))
+    await tab.open(url + Template(scene.path).substitute(placeholders))
     for step in scene.steps:
-        await perform(tab, step, names)
+        await perform(tab, step, placeholders)
     await tab.until(f"{BOUNDING_BOX_JS}({json.dumps(scene.part)}).height > 0")
     await tab.run("document.activeElement.blur()")
     area = await tab.run(f"{BOUNDING_BOX_JS}({json.dumps(scene.part)})")
@@ -100,14 +111,17 @@ async def main(directory: Path, chosen: list[str]) -> None:
         async with served(config) as connect:
             async with documents(config) as store:
                 await save_calibration(store, replace(CALIBRATION, measured_ms=clock.now_ms()))
-            names = await fill(RemotePlatform(connect, URL, "", clock.later, partial(spooled, config), keys))
+            placeholders = await fill(
+                RemotePlatform(connect, URL, "", clock.later, partial(spooled, config), keys)
+            )
             async with served_app(connect.options["transport"].app) as url:
                 with browser(directory, "--hide-scrollbars", "--lang=en-GB") as tab:
-                    await tab.open(url + names["sign_in"])
+                    await tab.open(url + placeholders["sign_in"])
+                    # Confirm the sign-in, and wait for the next page.
                     await tab.leave("document.querySelector('main form').requestSubmit()")
                     for name in chosen:
                         (FOLDER / f"{name}.webp").write_bytes(
-                            await take_screenshot(tab, url, SCENES[name], names)
+                            await take_screenshot(tab, url, SCENES[name], placeholders)
                         )
                     await tab.open("about:blank")  # ends the streams of the pages
 
