@@ -16,10 +16,13 @@ from veltrix.formatting.list_markers import BULLET, Marker, indentation, list_ma
 
 _HEADING: Final = re.compile(r"#{1,6}\s++(.+)")
 _RULE: Final = re.compile(r"([-*_])(?:\s*+\1){2,}+")
+"""A horizontal rule, such as "---" or "* * *"."""
 _UNDERLINE: Final = re.compile(r"={3,}|-{3,}")
 _FENCE: Final = re.compile(r"`{3,}+[^`]*|~~~\w*")
-_QUOTE: Final = re.compile(r">(?![>\s]*+(?:=|[0-9]++(?![.)]\s)))")  # not "> 10 people"
+_QUOTE: Final = re.compile(r">(?![>\s]*+(?:=|[0-9]++(?![.)]\s)))")
+"""A ">" that starts a quote. It matches "> Hello" and "> 1. Step", but not "> 10 people" or ">= 5"."""
 _COLUMN: Final = re.compile(r":?-+:?")
+"""A cell in the line below a table's header, such as "---" or ":-:"."""
 _CELL_BORDER: Final = re.compile(r"(?<!\\)\|")
 
 
@@ -67,11 +70,11 @@ class _Parser:
     def __init__(self, lines: Sequence[str], depth: int) -> None:
         self._lines = lines
         self._stripped = [line.strip() for line in lines]
-        self._markers = [*list_markers(lines), None]
+        self._markers = [*list_markers(lines), None]  # by line; padded for looking ahead from the last line
         self._last_position = {line: position for position, line in enumerate(self._stripped)}
         self._depth = depth
         self._blocks: list[Block] = []
-        self._open_items: list[Item] = []
+        self._open_items: list[Item] = []  # the items around the current line, outermost first
         self._paragraph: Text | None = None
 
     def parse(self) -> list[Block]:
@@ -101,7 +104,7 @@ class _Parser:
         return self._open_items[-1].blocks if self._open_items else self._blocks
 
     def _close_items(self, position: int) -> None:
-        """Close the items that this line is not indented under."""
+        """Close the items that this line is not indented under by at least two columns."""
         indent = indentation(self._lines[position])
         while self._open_items and indent < self._open_items[-1].indent + 2:
             self._open_items.pop()
@@ -115,7 +118,8 @@ class _Parser:
 
     def _add_text(self, position: int) -> None:
         line = self._stripped[position]
-        # A word processor's line break within an item has no indentation.
+        # In a list pasted from a word processor, an item's second line has no indentation. Such a line stays
+        # in its item if another item follows, unless its colon introduces a new list.
         within_list = self._paragraph and self._markers[position + 1] and not line.endswith(":")
         if not (within_list and self._open_items and self._open_items[-1].marker.pasted):
             self._close_items(position)

@@ -16,7 +16,7 @@ ALWAYS: Final = {
 }
 FIELDS: Final = {
     "after": "the message of the error that is resolved",
-    "after_seq": "number of the previous fact",
+    "after_seq": "number of the previous fact",  # a fact is a stored state change
     "ahead_s": "how many seconds a clock or log time is ahead; below 0, it is behind",
     "attempt": "number of the attempt, from 1",
     "by": "who requested it",
@@ -51,6 +51,7 @@ FIELDS: Final = {
     "member": "name of a process in etcd",
     "most": "the highest number allowed",
     "next_offset": "offset of the next command to decide",
+    # A notice is an outgoing message, such as a mail or a webhook call.
     "notice": "a notice's id",
     "notices": "number of notices",
     "offset": "a command's place in the log",
@@ -69,14 +70,14 @@ FIELDS: Final = {
     "said": "the answer of the other side",
     "setting": "a setting's key",
     "size": "number of records",
-    "slot": "a reply partition",
+    "slot": "a reply partition",  # the Kafka partition on which a process gets its commands' results
     "status": "of a notice",
     "suppressed": "whether the address was suppressed",
     "target": "destination of notices: an endpoint's id or a mail channel",
-    "term": "term of a partition",
+    "term": "term of a partition",  # identifies one period of ownership, like a term in Raft
     "trace_id": "id of the trace, as in the response header X-Trace-Id",
     "tries": "number of failed attempts",
-    "turn": "what takes turns, such as the imports of an event",
+    "turn": "what takes turns, such as the imports of an event",  # the name of a lock
     "unused_bytes": "size of the uploads that no order uses",
     "url": "public URL",
     "used_bytes": "size of the files of orders",

@@ -14,10 +14,10 @@ from veltrix.invoices.number_prefixes import default_stem
         ("gala", "GALA"),
         ("harbour-conference-2027", "HC27"),
         ("pottery-card", "POTTERY-CARD"),
-        ("weihnachtsmarktfest", "WEIH27"),
-        ("a-long-night-about-the-tides", "ALNA27"),
+        ("weihnachtsmarktfest", "WEIH27"),  # four letters of a single long word, and the start year
+        ("a-long-night-about-the-tides", "ALNA27"),  # at most four initials
         ("2027-2028-2029-2030", "202727"),
-        ("pottery-2027-05-20", "POTTERY-270520"),
+        ("pottery-2027-05-20", "POTTERY-270520"),  # an occurrence of a series keeps its date
         ("pottery-for-beginners-2027-05-20-2", "PFB-270520"),
     ],
 )
@@ -30,8 +30,11 @@ async def test_events_with_the_same_initials_get_different_prefixes():
         events = [
             await platform.open_event(slug=slug) for slug in ("harbour-conference", "harbour-concert-2031")
         ]
+        # Ask twice for each event, to check that its prefix is stable.
         responses = [
             await platform.organizer.get(f"/v1/events/{event}/invoice-prefix") for event in events * 2
         ]
-        first, *others = (response.json()["prefix"] for response in responses)
-        assert (first[:2], others) == ("HC", [f"{first}2-", first, f"{first}2-"])
+        conference, concert, *repeated = (response.json()["prefix"] for response in responses)
+        assert conference.startswith("HC")
+        assert concert == f"{conference}2-"
+        assert repeated == [conference, concert]

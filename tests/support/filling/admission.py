@@ -1,6 +1,9 @@
 """Creates sample data for special kinds of admission: courses, slots, seats, invitations and draws.
 
-The first argument of a request names the caller: an organizer such as "acme", or "" for the public.
+Tests later read this data back. `read_later` records a page to fetch then, with the texts that it must have.
+`record_example` records URL parameters that no list in the API reveals, such as an order's private link
+(`ref`). The first argument of these methods and of `api` names the caller: an organizer such as "acme", or ""
+for the public.
 """
 
 from __future__ import annotations
@@ -45,7 +48,7 @@ async def _combined_mail(platform: RemotePlatform) -> None:
         pools=[{"key": "main", "capacity": 20}],
     )
     for number in range(7):
-        await platform.register_guest(event, f"Office {number}")
+        await platform.register_guest(event, f"Office {number}")  # all get the address office@example.org
 
     async def has_arrived() -> bool:
         mails = (
@@ -91,6 +94,7 @@ async def _course(platform: RemotePlatform) -> None:
 async def _reserved_seats(platform: RemotePlatform) -> None:
     """Create an event with a seating plan, and move a ticket to another seat."""
     categories = [{"key": "seat", "title": "Plain seat", "pools": ["seats"]}]
+    # The section "Stalls" has rows A to C, each with eight seats and an aisle in the middle.
     fields = {"hall": "= Stalls\nA-C: 1-4 _ 5-8", "choose_spots": True}
     event = await platform.create_event("acme", "theatre", categories=categories, **fields)
     body = {"contact": {"name": "Rita Row", "email": "rita@example.org"}, "seats": [{"category": "seat"}]}

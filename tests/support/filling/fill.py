@@ -24,6 +24,7 @@ END_S = 125
 ENTRY_PERIOD_S = 40
 """How long a sample draw (a ticket lottery) accepts entries."""
 MAILS_MIN = 20
+"""How many mails to wait for before a bounce and an unsubscription are recorded."""
 BOUNCE_MAIL = """From: mailer-daemon@example.org
 To: bounces@example.org
 Subject: failed
@@ -76,12 +77,12 @@ async def fill(platform: RemotePlatform) -> None:
     await _wait_for_draw(platform, draw)
     await _wait_for_expiry(platform, others["short"])
     await _mails(platform)
+    # Mute both webhook endpoints, so that a platform that later loads this data sends no webhooks.
     muting_changes = {"kinds": ["event.cancelled"]}, {"enabled": False}
-    for endpoint, change in zip(
-        endpoints, muting_changes, strict=False
-    ):  # no webhooks when the data is loaded
+    for endpoint, change in zip(endpoints, muting_changes, strict=False):
         await platform.api("acme", "PATCH", f"/v1/endpoints/{endpoint}", change)
     _add_filtered_requests(platform, event)
+    # The event titles that each team member must see. "Begun, not created" is an unfinished event form.
     for who, texts in {
         "owner": ["Dev Days", "Begun, not created"],
         "manager": ["Dev Days", "Gala"],
@@ -90,7 +91,7 @@ async def fill(platform: RemotePlatform) -> None:
         "beta-owner": ["Tokyo"],
     }.items():
         platform.read_later(who, "/console", has=texts)
-    platform.read_later("owner", "/console/account", has=["Laptop", "Example ID"])
+    platform.read_later("owner", "/console/account", has=["Laptop", "Example ID"])  # ways to sign in
     platform.read_later("owner", "/console/team", has=["Viewer Limited"])
     platform.read_later("owner", "/console/branding", has=["Acme e.V."])
 

@@ -15,6 +15,9 @@ from pathlib import Path
 from typing import Any, Final
 
 KILLED: Final = -9
+"""The `CommandResult.code` of a killed command, as `subprocess` reports SIGKILL."""
+_KILL_EXIT_CODE: Final = 137
+"""The code with which the child exits abruptly to imitate the kill."""
 _FILE_CHANGE_EVENTS: Final = frozenset(
     {
         "os.rename",
@@ -52,7 +55,7 @@ class _Countdown:
     def change(self) -> None:
         self.count += 1
         if self.count == self.die_at:
-            os._exit(137)
+            os._exit(_KILL_EXIT_CODE)
 
     def watch(self, event: str, arguments: tuple[Any, ...]) -> None:
         """Count file changes. This is an audit hook (PEP 578)."""
@@ -88,18 +91,23 @@ class _Countdown:
         from veltrix.ops import move
 
         for owner, name in (
-            *((LogCopy, "begin"), (LogCopy, "append"), (LogCopy, "end")),
-            *((move, "record_log"), (Transaction, "__aexit__")),
+            (LogCopy, "begin"),
+            (LogCopy, "append"),
+            (LogCopy, "end"),
+            (move, "record_log"),
+            (Transaction, "__aexit__"),
         ):
             self.count_calls(owner, name)
 
     def _statement(self, connection: sqlite3.Connection, statement: str) -> None:
+        """Count a commit, or a write outside a transaction, which commits by itself."""
         word = statement.lstrip()[:6].upper()
         if word == "COMMIT" or (word.startswith(_SQL_WRITES) and not connection.in_transaction):
             self.change()
 
 
 def _writes(arguments: tuple[Any, ...]) -> bool:
+    """Return whether the arguments of an "open" audit event open a file for writing."""
     path, _, flags = arguments
     return bool(flags & (os.O_WRONLY | os.O_RDWR)) and not str(path).startswith("/dev/")
 
@@ -153,6 +161,6 @@ def veltrix(home: Path, *arguments: str | Path, die_at: int = 0) -> CommandResul
     process.join()
     text, _, changes = output.read_text("utf-8").rpartition("\nchanges ")
     assert process.exitcode is not None
-    if process.exitcode == 137:
+    if process.exitcode == _KILL_EXIT_CODE:
         return CommandResult(KILLED, text, die_at)
     return CommandResult(process.exitcode, text, int(changes))

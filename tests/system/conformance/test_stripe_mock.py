@@ -60,9 +60,10 @@ def stripe_mock_url(tmp_path, stripe_mock_path):
 
 @pytest.mark.slow
 async def test_stripe_mock_accepts_account_check_and_pagination_requests(stripe_mock_url):
-    """The mock's sessions have no currency and are never paid, so the test patches those responses.
+    """The account check tries out an organizer's Stripe key step by step, with many kinds of request.
 
-    Steps of the account check that need state are expected to fail.
+    The mock is stateless, so steps that need state are expected to fail. Its checkout sessions have no
+    currency and are never paid, so the test patches those responses.
     """
     provider = Stripe(stripe_mock_url)
     check = make_check()
@@ -73,11 +74,11 @@ async def test_stripe_mock_accepts_account_check_and_pagination_requests(stripe_
     paid = {"currency": "eur", "status": "complete", "payment_status": "paid"}
     paid["payment_intent"] = {"id": "pi_1", "latest_charge": {"disputed": True}}
 
-    async def send_and_patch(*request):
-        status, body = await send(*request)
+    async def send_and_patch(method, url, *arguments):
+        status, body = await send(method, url, *arguments)
         response = json.loads(body)
         if status != 200:
-            refusals.add((request[1].removeprefix(stripe_mock_url), response["error"]["message"]))
+            refusals.add((url.removeprefix(stripe_mock_url), response["error"]["message"]))
         return status, json.dumps(
             response | paid if response.get("object") == "checkout.session" else response
         ).encode()
@@ -97,7 +98,7 @@ async def test_stripe_mock_accepts_account_check_and_pagination_requests(stripe_
     await provider.payouts(account, "po_1")
     await provider.payout(account, "po_1")
     await provider.movements(account, "po_1", "txn_1")
-    await provider.payments(account, 0, 1_000, "cs_1")
+    await provider.payments(account, since_ms=0, until_ms=1_000, after="cs_1")
     await provider.register_webhook(account, NOTICE_URL)
     assert (await provider.check(account)).test is True
     await provider.close_connections()
@@ -150,6 +151,7 @@ async def test_fake_stripe_responses_match_the_openapi_description(stripe_openap
         content = stripe_openapi["paths"][path][request.method.lower()]["responses"]["200"]["content"]
         violations.update(schema_violations(response, content["application/json"]["schema"], schemas, path))
     assert violations == set()
+    # The validator itself must notice a wrong enum value, an unknown field and a wrong type.
     assert (
         len(
             schema_violations({"status": "done", "sum": 1, "id": 1}, schemas["checkout.session"], schemas, "")

@@ -32,6 +32,7 @@ from veltrix.invoices.pdf import render_pdf, template
 
 STYLESHEET = "external/schematron/3.0.2/XRechnung-CII-validation.xslt"
 SPECIFICATION = b"#compliant#urn:xeinkauf.de:kosit:xrechnung_3.0"
+"""The suffix of the specification id by which a document declares itself an XRechnung."""
 
 
 def random_xrechnung(random):
@@ -60,11 +61,12 @@ async def test_documents_obey_the_official_rules(tmp_path):
             assert b"xrechnung" not in xml
             assert european_rules(xml) == []
             rules = {rule.split()[0] for rule in xrechnung_rules(xml)}
+            # BR-DE-1 requires payment instructions, which only some of these documents have.
             assert rules - {"BR-DE-1"} == {
-                "BR-DE-2",
-                "BR-DE-21",
-                "PEPPOL-EN16931-R001",
-                "PEPPOL-EN16931-R020",
+                "BR-DE-2",  # the seller's contact is missing
+                "BR-DE-21",  # the document does not declare itself an XRechnung
+                "PEPPOL-EN16931-R001",  # the business process is missing
+                "PEPPOL-EN16931-R020",  # the seller's electronic address is missing
             }
 
 

@@ -42,11 +42,11 @@ def refund_step_fields(event: dict[str, Any]) -> Fields:
 
 
 def refund_steps(fields: Fields) -> list[dict[str, Any]]:
-    """Parse the form's refund steps for the API, skipping rows without a percentage."""
+    """Parse the form's refund steps for the API, earliest deadline first. Skip rows that refund nothing."""
     rows = [
         {name: parse_count(fields.get(f"back.{row}.{name}", "").strip(" %")) for name in ("hours", "percent")}
         for row in range(limits.REFUND_STEPS_MAX)
-        if fields.get(f"back.{row}.percent", "").strip(" %0")
+        if fields.get(f"back.{row}.percent", "").strip(" %0")  # nothing remains of "", "0" or "0 %"
     ]
     are_hours_valid = all(isinstance(step["hours"], int) for step in rows)
     return sorted(rows, key=lambda step: -step["hours"]) if are_hours_valid else rows

@@ -1,9 +1,12 @@
 """Tracks refunds of tickets that were paid outside Veltrix, such as imported tickets.
 
-The organizer pays these refunds, and no account records them. Amounts are derived from the ticket's price,
-because the rules cannot read the amounts in an imported list. A ticket's `covered_minor` is the amount paid
-elsewhere, and `arranged.settled_minor` the part already refunded or retained as a fee. `after` is a
-registration's new version, which is modified in place.
+The organizer pays these refunds directly, so the only record is in the ticket: `covered_minor` is the part of
+its price that was paid elsewhere, and `arranged` is the payment arrangement with the organizer. An amount is
+settled once it has been refunded or retained as a fee. Amounts derive from the ticket's price, because the
+rules cannot read the amounts in an imported list.
+
+For example, the holder of a €40 ticket cancels while the terms refund 75%. The €10 fee is settled at once,
+and the other €30 when the organizer marks them as refunded.
 """
 
 from __future__ import annotations
@@ -27,13 +30,14 @@ def elsewhere_refund_minor(event: Event, registration: Registration) -> int:
 
 
 def mark_refunded_elsewhere(event: Event, after: Registration) -> None:
+    """Settle all open amounts in place in `after`, the registration's new version."""
     after.seats = tuple(
         _add_settled_amount(ticket, _unsettled_minor(event, after, ticket)) for ticket in after.seats
     )
 
 
 def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int], now_ms: int) -> None:
-    """Apply the refund terms to tickets that their holder cancels."""
+    """Settle the fees for the tickets with these `numbers`, which their holder cancels. Modifies `after`."""
     if (percent := cancellation_refund_percent(spec, after, now_ms)) is None:
         return
     tickets = list(after.seats)
@@ -56,18 +60,28 @@ def _was_paid(ticket: Ticket) -> bool:
 
 
 def _unsettled_minor(event: Event, registration: Registration, ticket: Ticket) -> int:
+    """Return the ticket's open refund. A transferred or rebooked ticket is still in use, and has none."""
     is_rebooked = ticket.active and registration.account and registration.account.rebooked
     if ticket.arranged is UNSET or not _was_paid(ticket) or ticket.passed_on or is_rebooked:
         return 0
     is_valid = ticket.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
-    lost_minor = _refunded_days_minor(event.spec, registration, ticket) if is_valid else ticket.covered_minor
-    return max(0, lost_minor - (ticket.arranged.settled_minor or 0))
+    refundable_minor = (
+        _refunded_days_minor(event.spec, registration, ticket) if is_valid else ticket.covered_minor
+    )
+    return max(0, refundable_minor - (ticket.arranged.settled_minor or 0))
 
 
 def _refunded_days_minor(spec: EventSpec, registration: Registration, ticket: Ticket) -> int:
+    """Return the price share of a multi-day event's days that were cancelled with a refund, or 0.
+
+    A day counts only if the ticket was bought before its refund was granted. One of four days gives a
+    quarter.
+    """
     days = [] if ticket.addon else bought_days(spec, registration, ticket)
-    refunded = sum(bought_ms(registration) <= day.refund.before_ms for day in days if day.refund)
-    return refunded and part_minor(ticket.covered_minor, refunded, len(days), ticket.currency)
+    refunded_day_count = sum(bought_ms(registration) <= day.refund.before_ms for day in days if day.refund)
+    return refunded_day_count and part_minor(
+        ticket.covered_minor, refunded_day_count, len(days), ticket.currency
+    )
 
 
 def _add_settled_amount(ticket: Ticket, amount_minor: int) -> Ticket:

@@ -24,7 +24,7 @@ from veltrix.ports.notification.notices import Notice
 
 
 def check_draws(facts: Iterable[NumberedFact], is_valid_signature: SignatureCheck) -> list[str]:
-    """Audit the draws of one partition. `capacity.py` checks that they neither oversell nor skip a party."""
+    """Audit the draws of one partition. `capacity.py` checks that they neither oversell nor skip an entry."""
     audit = DrawAudit(is_valid_signature)
     for numbered in facts:
         audit.read(numbered)
@@ -132,6 +132,8 @@ def _deciding_round(draw: DrawProgress) -> int:
     It is the first round that is due at least 30 s after `round_fixed_ms`, and that is at least 11 rounds
     after the latest known round.
     """
+    # Rounds count from 1 at the beacon's genesis, so the quotient plus 1 is the last round within 29,999 ms.
+    # The quotient plus 2 is the round after that.
     first_round_after_delay = (
         (draw.round_fixed_ms or 0) + 29_999 - QUICKNET.genesis_ms
     ) // QUICKNET.period_ms + 2

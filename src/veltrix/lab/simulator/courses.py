@@ -28,6 +28,7 @@ COURSES: Final = 2
 DAYS: Final = 4
 INVITATIONS: Final = 8
 MAILBOXES: Final = 4
+"""Buyers share this many mailboxes, so that they reach the limit of unpaid tickets per mailbox."""
 BANK_TRANSFER_MAX_S: Final = 8.0
 REMINDER_LEAD_S: Final = 5.0
 """Clients begin this long before a full minute, at which a reminder is due."""
@@ -50,20 +51,24 @@ def _day_times(minute: int) -> dict[str, str]:
 def _course_body(random: LightRandom, slug: str, minute: int) -> dict[str, Any]:
     """Return a random course whose first day ends at `minute`, or starts an hour after it.
 
-    `minute` counts from the start of the simulation. Reminders are due one hour before a day starts.
+    `minute` counts from the start of the simulation. Reminders are due one hour before a day starts, so at
+    `minute` either the first day's reminder is due, or the second day becomes the next day.
     """
     first_start_minute = random.choice([minute + 60, minute - 1])
+    # If the first day ends at `minute`, the second is less than an hour away by then. Otherwise its reminder
+    # is not due yet. The remaining days are ten hours apart.
     later_start_minutes = [
         minute + (50 if first_start_minute < minute else 100),
         *(minute + 600 * day for day in range(2, DAYS)),
     ]
+    # With "approval of dining", only the ticket type "dining" needs approval.
     admission = random.choice(["anybody", "approval", "approval of dining", "invitation"])
     return {
         "slug": slug,
         "title": "Course",
         "time_zone": "UTC",
         "days": [_day_times(start) for start in (first_start_minute, *later_start_minutes)],
-        "reminders": [1],
+        "reminders": [1],  # hours before each day
         "venue": "Studio",
         "join_url": f"https://meet.example.org/{slug}",
         "pools": [{"key": "main", "capacity": random.choice([6, 25, 100])}],
@@ -130,11 +135,11 @@ class Courses:
         invitations = []
         for number in range(1, INVITATIONS + 1):
             email = f"invitee{number}@example.org"
-            invitee = Invitee(cached_event.hashes.person(email), random.randrange(3))
+            invitee = Invitee(cached_event.hashes.person(email), companions=random.randrange(3))
             cluster.invitees[event, number] = invitee
             invitations.append(Invitation(email, "Ida", "en", invitee.person, companions=invitee.companions))
         store = InvitationStore(cluster.shop.stored_documents, cluster.signer, cluster.chance.of(event))
-        await store.add(cached_event.event, 1, invitations, "")
+        await store.add(cached_event.event, first=1, invitations=invitations, message="")
 
     async def visit(self, random: LightRandom) -> None:
         """Perform one random action as a member of the public, an invitee or the organizer."""

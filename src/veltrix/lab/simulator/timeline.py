@@ -40,6 +40,7 @@ class _Listener(logging.Handler):
         ):
             self._errors.append(message)
         if self._entries is not None:
+            # `outside` stands for code that runs in no simulated process.
             host = CURRENT_PROCESS.get(self._loop.outside).host
             self._entries.append((self._loop.time(), host, message))
 
@@ -80,6 +81,7 @@ class Timeline:
         ]
 
     def _faults(self) -> Iterator[Line]:
+        """Yield the injected faults. Their host is "nemesis", the name of the fault injector."""
         for line in self._fault_log:
             at_s, _, text = line.strip().partition(" ")
             yield float(at_s), "nemesis", f"*** {' '.join(text.split())}"

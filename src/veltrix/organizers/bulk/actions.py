@@ -135,13 +135,16 @@ class ActionBody(msgspec.Struct, forbid_unknown_fields=True):
     action: Action
     tag: Annotated[str, Meta(max_length=limits.TAG_MAX_CHARS)] = ""
     percent: Annotated[int, Meta(ge=1, le=100)] | None = None
+    # The filters that select the registrations.
     people: Annotated[dict[str, str], Meta(max_length=20)] = {}
     category: Annotated[str, Meta(max_length=64)] = ""
     to: Annotated[str, Meta(max_length=64)] = ""
     message: Texts | None = None
     at_once: bool = False
     note: DeclineNote | UnsetType = UNSET
+    # For `return_money` at a cancelled multi-day event: the key of the first day to refund.
     from_day: Annotated[str, Meta(max_length=64)] | UnsetType = UNSET
+    # For `return_money` at a cancelled event: whether to refund only unused tickets.
     unused: bool | UnsetType = UNSET
 
 

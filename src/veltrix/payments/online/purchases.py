@@ -34,6 +34,7 @@ from veltrix.records.store import Record
 from veltrix.series.bookings.mails import BookingMails
 
 _EXTEND_COMMAND: Final = "opened"
+"""The name, within a command id, of an `OpenPayment` that extends the hold for an open checkout."""
 _EXTEND_INTERVAL_MS: Final = 60_000
 """How often a hold is extended while the provider fails to open its checkout."""
 _LONG_WAIT_MS: Final = 10_000
@@ -52,7 +53,6 @@ class RecordedPaymentResult(NamedTuple):
 
         Returns False for a repeated command, whose result may be outdated.
         """
-        # `own` is the fact that reports the command's direct result.
         updated = None if self.decided.result_fact is None else self.decided.result_fact.fact.registration
         if updated is None or updated.account is UNSET or updated.version <= self.registration.version:
             return False
@@ -91,6 +91,7 @@ class Purchases:
         With `all_dates`, this also applies to bookings that are already confirmed because they were to be
         paid at the door.
         """
+        # A registration is incomplete while it is held and waits for the rest of its booking.
         if not is_incomplete(registration):
             unpaid = (
                 await self.unpaid_confirmed(registration, await self.bookings.occurrences_of(registration))
@@ -254,9 +255,8 @@ class Purchases:
         if decided is None:
             return None
         if decided.decision.outcome is not Outcome.ACCEPTED:
-            return (
-                None if is_extension else registration
-            )  # a refused extension means that another worker has closed the checkout
+            # A refused extension means that another worker has closed the checkout.
+            return None if is_extension else registration
         return record.value.note_decision(decided) or registration
 
     def _needs_extension(self, record: Record[PaymentRecord], registration: Registration) -> bool:

@@ -1,4 +1,8 @@
-"""Builds the seat map of an order form. The form field `sN.spot` holds the seat chosen for ticket N."""
+"""Builds the seat map of an order form.
+
+`values` are the form's fields. For ticket N, counted from 0, `sN.category` holds the key of its ticket type,
+and `sN.spot` the key of its chosen seat.
+"""
 
 from __future__ import annotations
 
@@ -28,12 +32,9 @@ def seat_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> Se
     """Return the seats chosen so far, or None if these tickets have no reserved seating."""
     hall = hall_of(spec)
     ticket_type_keys = (key for name, key in values.items() if name.endswith(".category"))
-    if hall is None or not any(
-        map(
-            hall.pool_of,
-            map(spec.ticket_type, ticket_type_keys) if "s0.category" in values else spec.categories,
-        )
-    ):
+    # Until the form has a ticket, all of the event's ticket types count.
+    ticket_types = map(spec.ticket_type, ticket_type_keys) if "s0.category" in values else spec.categories
+    if hall is None or not any(map(hall.pool_of, ticket_types)):
         return None
     fields = {name: key for name, key in values.items() if name.endswith(".spot") and key in hall.seats}
     return SeatWishes(fields, reserved_seats_label(fields.values(), language))
@@ -63,12 +64,13 @@ def checkout_map(
     last_order: Registration | None,
 ) -> SeatMap | None:
     """Build the seat map with the seats that the order would get now, or return None if it would get none."""
+    # The seats of the unpaid order being replaced are free for this buyer.
     if reserved := _reserved_seats(last_order):
         occupancy = Occupancy(occupancy.hall, occupancy.taken.difference(reserved))
-    titles = {}
+    titles_by_field = {}
     pools = []
     for field, ticket_type, pool in _seated_tickets(spec, occupancy.hall, values):
-        titles[field] = ticket_type.title.best(language)
+        titles_by_field[field] = ticket_type.title.best(language)
         pools.append(pool)
     if not pools or not occupancy.has_room_for(pools):
         return None
@@ -76,8 +78,8 @@ def checkout_map(
     group_leaders = group_start_indexes(
         spec, (ticket_type.key for _, ticket_type, _ in _seated_tickets(spec, occupancy.hall, values))
     )
-    seats = occupancy.choose(pools, [values.get(field) for field in titles], group_ids=group_leaders)
-    tickets = list(map(MapTicket, titles, titles.values(), seats))
+    seats = occupancy.choose(pools, [values.get(field) for field in titles_by_field], group_ids=group_leaders)
+    tickets = list(map(MapTicket, titles_by_field, titles_by_field.values(), seats))
     return SeatMap(occupancy.hall, occupancy.taken, tickets, values.get("hall_part", ""), language)
 
 

@@ -42,6 +42,7 @@ FAULTS = [
 
 
 async def save_account_with_methods(shop):
+    """Save the account without a webhook secret, so that Veltrix registers Stripe's webhook itself."""
     card_method = "card" if shop.provider == "stripe" else "creditcard"
     await shop.save_account(notice_secret="", methods=[card_method, "paypal"])
 
@@ -55,9 +56,9 @@ def reasons_by_unpassed_step(report):
 
 
 async def follow_instructions(shop):
-    """Run the check of a test key as an organizer would."""
+    """Run the check of a test key as an organizer would: pay or dispute when asked, then continue."""
     report = await shop.post(CHECK_PATH)
-    for _ in range(8):
+    for _ in range(8):  # a bound, in case the check never stops waiting
         for step in report["steps"]:
             page = step["url"].rpartition("/")[2]
             if step["reason"].startswith("pay"):
@@ -109,6 +110,7 @@ async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provid
         ) == before
         text = json.dumps(report)
         assert ada.page in text
+        # "whsec" begins a webhook secret. "Card Holder" and the phone prefix "+31" come from the fakes.
         private = (shop.secret, mollie.ACCESS_TOKEN, "whsec", ada.link, "Ada", "@", "Card Holder", "+31")
         assert [value for value in private if value in text] == []
         assert await replay(report) == states(report)

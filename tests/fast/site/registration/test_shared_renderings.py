@@ -51,10 +51,14 @@ EVENTS_BY_SCENARIO = {
 @contextmanager
 def plain_rendering():
     """Disable skeletons, placeholders and shared renderings."""
+
+    def uncached_model(_self, _access, builder, build_model, *_cache_arguments):
+        return build_model(builder.view())
+
     with (
-        patch.object(OrderSkeletons, "model", lambda _, __, viewer, arrange, *___: arrange(viewer.view())),
-        patch.object(Placeholders, "name", lambda _, __, value: value),
-        patch.object(PeriodCache, "get", lambda _, __, ___, make: make()),
+        patch.object(OrderSkeletons, "model", uncached_model),
+        patch.object(Placeholders, "name", lambda _self, _name, value: value),
+        patch.object(PeriodCache, "get", lambda _self, _key, _now_ms, make: make()),
     ):
         yield
 
@@ -67,11 +71,14 @@ def without_keys(page: str) -> str:
 @pytest.fixture
 def unexpiring_caches():
     """Keep the per-second and per-minute caches from expiring during the test."""
+    forever_ms = 10**15
     get = PeriodCache.get
     with (
-        patch.object(PeriodCache, "get", lambda cache, key, _, make: get(cache, key, 0, make)),
-        patch.object(order_skeletons, "SECOND_MS", 10**15),
-        patch.object(order_skeletons, "MINUTE_MS", 10**15),
+        patch.object(
+            PeriodCache, "get", lambda cache, key, _now_ms, make: get(cache, key, now_ms=0, make=make)
+        ),
+        patch.object(order_skeletons, "SECOND_MS", forever_ms),
+        patch.object(order_skeletons, "MINUTE_MS", forever_ms),
     ):
         yield
 
@@ -107,6 +114,7 @@ async def test_shared_rendering_equals_the_plain_one_and_runs_the_template_once(
 
 
 def random_order(rng: random.Random, scenario: str, number: int) -> dict:
+    """Return an order body. Some names resemble other text on the page, and some addresses have a typo."""
     name = rng.choice([*NAMES, "All tickets", "1"])
     ticket = TICKETS[0] if scenario == "add-ons" else {"category": "std"}
     guest = ticket | {"attendee": {"name": rng.choice([name, f"Guest {number}"])}}

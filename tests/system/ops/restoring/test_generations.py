@@ -42,19 +42,19 @@ async def test_an_old_server_sells_without_storage_and_stops_when_it_sees_its_su
         old_server = await stack.enter_async_context(running_machine(tmp_path, settings))
         key = await old_server.key()
         event = await old_server.open_event(key)
-        await old_server.order(event, 1)
+        await old_server.order(event, number=1)  # as person1@example.org
         await old_server.wait_until_replicated()
         await old_server.crash()
         new_server = old_server.empty_clone("new")
         await new_server.restore()
         await new_server.start()
         stack.push_async_callback(new_server.stop)
-        await new_server.order(event, 2)
+        await new_server.order(event, number=2)
         await new_server.stop()
 
         s3.is_down = True
         await old_server.start()
-        late_order = await old_server.order(event, 3)
+        late_order = await old_server.order(event, number=3)
         s3.is_down = False
 
         assert await old_server.process.wait() == 2
@@ -76,6 +76,7 @@ async def test_an_old_server_sells_without_storage_and_stops_when_it_sees_its_su
             False,
         ]
         await new_server.stop()
+        # The operator deliberately returns to the old server, by deleting its marker file and restoring.
         (old_server.directory / "superseded").unlink()
         assert (await old_server.run("restore"))[0] == 0
         await old_server.start()
@@ -86,9 +87,12 @@ async def test_an_old_server_sells_without_storage_and_stops_when_it_sees_its_su
 async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
     """One listener stands for the mail server, the provider, the chat, the heartbeat and a webhook."""
     connections = []
-    listener = await asyncio.start_server(
-        lambda _, writer: connections.append(writer.close()), "127.0.0.1", 0
-    )
+
+    def record_connection(_reader, writer):
+        connections.append(writer)
+        writer.close()
+
+    listener = await asyncio.start_server(record_connection, "127.0.0.1", 0)
     port = listener.sockets[0].getsockname()[1]
     settings = replica_settings(tmp_path / "replica") | {"VELTRIX_WEBHOOKS_ALLOW_NETWORKS": "127.0.0.1/32"}
     async with listener, replicated_sale(tmp_path, settings) as sale, AsyncExitStack() as stack:
@@ -111,7 +115,7 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
         assert (await trial.restore("--trial"))["verdict"] == "PASS"
         await trial.start()
         stack.push_async_callback(trial.stop)
-        await trial.order(sale.event, 1, payment="at_door")
+        await trial.order(sale.event, number=1, payment="at_door")
         await until(lambda: trial.mails("person1@"), "the spooled mail")
         _, report = await trial.doctor()
         assert "Stripe cannot be read" in (await trial.run("payments", "check"))[1]
@@ -120,6 +124,7 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
 
         assert "out of reach for a trial copy" in webhooks.text
         assert "its notice: not sent" in report
+        # The doctor marks a skipped check with "?".
         assert "? trial copy" in report and "The deployment works" in report, report
         assert "replica.url" not in report and "smtp.host" not in report, report
         assert connections == []

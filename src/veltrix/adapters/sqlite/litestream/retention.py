@@ -1,8 +1,11 @@
 """Deletes data from the replica (the backup) after the retention period, including copies of erased
 encryption keys.
 
-A session is one run of Litestream, with its own folder. Litestream's own retention is off, because it covers
-only the running session.
+Each run of Litestream, called a session, writes database files to its own folder in `GENERATIONS`. The marker
+file `SESSION.complete` beside that folder says that the session can be restored. Files that users uploaded
+are in `FILES`, which all sessions share.
+
+Litestream's own retention is off, because it covers only the running session.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from veltrix.adapters.sqlite.litestream.state import Session
 from veltrix.adapters.sqlite.uploaded_files import FILES, needed_names, stored_names
 
 _DELETED_FILES: Final = "deleted-files.json"
+"""Records, for each user file that remains only in the replica, when its deletion was noticed."""
 
 
 def expire(replica: Replica, running: Session) -> None:
@@ -33,8 +37,10 @@ def expire(replica: Replica, running: Session) -> None:
     if sessions_before_cutoff := [session for session in sessions if session.started_ms < cutoff_s * 1000]:
         sessions = sessions[sessions.index(sessions_before_cutoff[-1]) :]
         _expire_uploads(replica.litestream(sessions[0]), cutoff_s)
+    # Markers must go before their data, or a restore could choose a half-deleted session. Restores read the
+    # markers of the last storage, and a marker's name sorts after its folder's, so both loops run backwards.
     for storage in reversed(replica.storages):
-        for name in sorted(storage.names(GENERATIONS), reverse=True):  # each marker before its folder
+        for name in sorted(storage.names(GENERATIONS), reverse=True):
             session = Session.parse(name.removesuffix(COMPLETE_SUFFIX))
             if session and session < running and session not in sessions:
                 storage.remove(f"{GENERATIONS}/{name}")
@@ -47,10 +53,10 @@ def expire(replica: Replica, running: Session) -> None:
 def _expire_uploads(litestream: Litestream, cutoff_s: float) -> None:
     """Delete the Litestream files that the last snapshot before the cutoff makes redundant.
 
-    The level 0 file that ends at the snapshot's transaction is kept, because Litestream needs its newest
-    transaction.
+    Each file covers a range of transactions, and higher levels merge the files of level 0. The level 0 file
+    that ends at the snapshot's transaction is kept, because Litestream needs its newest transaction.
     """
-    for name, file in litestream.files.items():
+    for name, database in litestream.files.items():
         uploads = litestream.uploads(name)
         snapshots = (upload for upload in uploads if upload.level == SNAPSHOT_LEVEL)
         if snapshot := max(
@@ -60,18 +66,18 @@ def _expire_uploads(litestream: Litestream, cutoff_s: float) -> None:
                 if upload.last_txid < snapshot.last_txid or (
                     upload.last_txid == snapshot.last_txid and upload.level
                 ):
-                    file.storage.remove(file.path_of(upload))
+                    database.storage.remove(database.path_of(upload))
 
 
 def _expire_files(replica: Replica, cutoff_s: float) -> None:
-    """Remove uploaded files from the replica one retention period after their deletion was noticed."""
+    """Remove users' files from the replica one retention period after their deletion was noticed."""
     state_file = replica.directory / _DELETED_FILES
-    noticed_s = json.loads(state_file.read_bytes()) if state_file.exists() else {}
+    previously_noticed_s = json.loads(state_file.read_bytes()) if state_file.exists() else {}
     deleted = (
         set(replica.storage.names(FILES)) - stored_names(replica.directory) - needed_names(replica.directory)
     )
-    deleted_s = {name: noticed_s.get(name, time.time()) for name in deleted}
-    write_durably(state_file, json.dumps(deleted_s).encode())
+    noticed_at_s = {name: previously_noticed_s.get(name, time.time()) for name in deleted}
+    write_durably(state_file, json.dumps(noticed_at_s).encode())
     for name in deleted:
-        if deleted_s[name] < cutoff_s:
+        if noticed_at_s[name] < cutoff_s:
             replica.storage.remove(f"{FILES}/{name}")

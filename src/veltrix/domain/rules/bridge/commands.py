@@ -63,24 +63,28 @@ def for_old_rules(command: Command) -> Command:
     if not isinstance(command, _ADDED_COMMAND_TYPES):
         return replace(command, **dict.fromkeys(_ADDED_FIELDS.get(type(command), ()), UNSET))  # type: ignore[arg-type] # the table names its fields
     # Resolving an unmatched payment with an empty id changes nothing.
-    no_op = QuestionPayment(command.registration, "", answered=True)
+    no_op = QuestionPayment(command.registration, question="", answered=True)
     if isinstance(command, SettleAccount):
         return no_op
     debit = RecordPayment(
         command.registration, command.person, -command.amount_minor, command.reference, command.source
     )
+    # Below, `or UNSET` omits a false flag. `accept_less` waives the amount, so that it is not due again.
     if isinstance(command, ReversePayment):
         debit = replace(debit, accept_less=command.accept_less or UNSET)
+        # `announced` means that another mail informs the buyer. The old flag `moved` suppresses the usual
+        # mail, while `mistaken` marks an ordinary reversal.
         return replace(debit, moved=True) if command.announced else replace(debit, mistaken=True)
-    is_repeated = isinstance(command, RecordRefund | EndRefund) and command.after_restore is True
+    is_recorded_again = isinstance(command, RecordRefund | EndRefund) and command.after_restore is True
     # `told` is the old form of `announced`: the buyer needs no further notice.
-    debit = replace(debit, told=command.announced or is_repeated or UNSET)
+    debit = replace(debit, told=command.announced or is_recorded_again or UNSET)
     if isinstance(command, RecordRefund):
         return replace(debit, accept_less=command.accept_less or UNSET, day=command.day or UNSET)
     is_online = command.source is MoneySource.PROVIDER
-    debit = replace(debit, practice=command.practice or UNSET)
+    debit = replace(debit, practice=command.practice or UNSET)  # marks a test-mode payment
     if isinstance(command, BeginRefund):
         return replace(debit, accept_less=command.accept_less or UNSET) if is_online else no_op
+    # Only `EndRefund` remains. An online refund that was not sent is credited back.
     if is_online and command.status is not RefundStatus.SENT:
         return replace(debit, amount_minor=command.amount_minor, refund_failed=True, told=UNSET)
     return debit if not is_online and command.status is RefundStatus.SENT else no_op
@@ -92,7 +96,12 @@ def for_current_rules(command: RecordPayment) -> RecordPayment | RecordRefund | 
     source = command.source or MoneySource.BY_HAND
     if command.refund_failed:
         return EndRefund(
-            *registration_and_person, "", RefundStatus.FAILED, command.amount_minor, source, command.reference
+            *registration_and_person,
+            refund="",
+            status=RefundStatus.FAILED,
+            amount_minor=command.amount_minor,
+            source=source,
+            reference=command.reference,
         )
     if command.amount_minor >= 0:
         return command
@@ -104,8 +113,8 @@ def for_current_rules(command: RecordPayment) -> RecordPayment | RecordRefund | 
             amount_minor,
             source,
             reference,
-            bool(command.moved),
-            bool(command.accept_less),
+            announced=bool(command.moved),
+            accept_less=bool(command.accept_less),
         )
     return RecordRefund(
         *registration_and_person, amount_minor, source, reference,
