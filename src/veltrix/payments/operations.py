@@ -1,5 +1,8 @@
 """API operations with which an organizer manually records a payment or refund, or decides to refund
 cancelled tickets.
+
+Money for a cancelled ticket is "undecided" while the organizer still has to choose between refunding and
+keeping it. In the API, a `seat` is a ticket.
 """
 
 from __future__ import annotations
@@ -80,8 +83,11 @@ class ReturnBody(msgspec.Struct, forbid_unknown_fields=True):
 
     percent: Annotated[int, Meta(ge=1, le=100)] | None = None
     keep: bool = False
+    # The key of the first day to refund of a cancelled multi-day event.
     from_day: Annotated[str, Meta(min_length=1, max_length=64)] | UnsetType = UNSET
+    # Only record that the organizer has refunded money that was paid outside Veltrix.
     elsewhere: bool | UnsetType = UNSET
+    # Refund the unused tickets of a cancelled event.
     unused: bool | UnsetType = UNSET
 
 

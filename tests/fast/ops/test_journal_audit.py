@@ -34,12 +34,14 @@ def paid_sale():
 def unfinished_rebooking():
     """Return a sale in the middle of a rebooking, and the command that completes the rebooking."""
     sale, old = paid_sale()
+    # `seats` are ticket numbers: the old registration has ticket 1, and the new one ticket 2.
     new = sale.partition.registration(sale.register("std"))
     sale.submit(
-        LeaveOccurrence(old, sale.partition.registration(old).person, new.id, (1,)), actor=Actor.SYSTEM
+        LeaveOccurrence(old, sale.partition.registration(old).person, to=new.id, seats=(1,)),
+        actor=Actor.SYSTEM,
     )
     handover = sale.partition.registration(old).account.rebooked
-    return sale, JoinOccurrence(new.id, new.person, (2,), handover, confirm=True)
+    return sale, JoinOccurrence(new.id, new.person, seats=(2,), handover=handover, confirm=True)
 
 
 async def problems_with(sale, documents):
@@ -89,6 +91,7 @@ async def test_store_that_lags_or_awaits_a_rebuild_passes():
 async def test_money_in_transit_is_reported_unless_a_job_is_due_soon():
     """A job that is finished (`due_ms=0`), far in the future or for another event does not count."""
     (sale, _), documents = unfinished_rebooking(), MemoryDocuments()
+    # This job is due 20 seconds after the audit, which counts as soon.
     job = Document(ORGANIZER, "job", "job_1", b"", created_ms=0, event=sale.event, due_ms=21_000)
     await documents.add(
         [

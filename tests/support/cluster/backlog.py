@@ -23,6 +23,7 @@ HORIZON_S = 2 * limits.INVOICE_DEBOUNCE_S
 This covers leases, retries and invoice delays, but not reminders or polls of open checkouts.
 """
 
+# The number of the organizer's last fact in each partition. `original` is set if a command is a duplicate.
 _LAST_FACTS = """
     SELECT partition, max(first_seq + facts - 1) AS seq FROM ledger.decisions
     WHERE organizer = $1 AND facts > 0 AND original IS NULL GROUP BY partition
@@ -46,8 +47,10 @@ _WAITING = f"""
 """A query that describes each piece of work of organizer $1 that is due by time $2.
 
 It skips payment accounts and unresolved refunds, which are always marked as due so that they can be listed,
-and due series, which only wait for a routine check.
+and series and task reviews, which only wait for a routine check. A record with `due_ms` 0 is not scheduled.
+`outreach.orders` is the queue of actions for the notification service, such as sending a prepared mail.
 """
+# The organizer's facts that the accounting journal has not processed yet.
 _FACTS_AFTER_JOURNAL = """
     SELECT data FROM ledger.decisions decision
     LEFT JOIN registration.journal_cursors stored USING (partition)

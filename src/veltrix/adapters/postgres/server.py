@@ -56,10 +56,14 @@ class Postgres:
         self._slots = asyncio.Semaphore(settings.pool_max)
         self._idle: list[Link] = []
         self._links: list[Link] = []
+        """All open connections of the pool. A `Link` wraps one connection."""
         self._standbys: dict[Address, Link] = {}
+        """The connections to standbys, which stay open only until a primary is found."""
         self._primary: Address | None = None
         self._recency = ANY_RECENCY
+        """How recent the newest known primary is. A server with a lower value is a former primary."""
         self._generation = 0
+        """Rises when a connection is lost. Connections of earlier generations are not reused."""
         self._connect_lock = asyncio.Lock()
         self._waiting = 0
         self._failovers = 0

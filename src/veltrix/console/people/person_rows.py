@@ -21,7 +21,11 @@ from veltrix.schemas.events import EventOut
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
 
 _ORDER_FILTERS: Final = frozenset({"payment", "mail", "twice", "suspicious", "pending"})
-"""Filters about the buyer, under which each order gets a single row."""
+"""Filters about the buyer, under which each order gets a single row.
+
+"twice" finds people with several registrations, "suspicious" finds unpaid orders from a source with many such
+orders, and "pending" finds open payment cases, such as overdue bank transfers.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,12 +71,13 @@ class PersonRows:
         holders: dict[_Holder, list[SeatOut]] = {}
         for ticket in tickets:
             holders.setdefault(_holder(ticket, buyer), []).append(ticket)
+        # The API has already selected the order, so if no single person matches, all of them are shown.
         shown = {
             holder: holder_tickets
             for holder, holder_tickets in holders.items()
             if self._is_selected(order, holder_tickets)
         } or holders
-        if "q" in selection:
+        if "q" in selection:  # the search text
             shown = {
                 holder: holder_tickets
                 for holder, holder_tickets in shown.items()
@@ -102,6 +107,7 @@ class PersonRows:
         selection = self._selection
         type_keys = {selection[name] for name in ("category", "addon") if name in selection}
         checked_in = str(any(ticket.checked_in_at for ticket in tickets)).lower()
+        # The filter has the form "diet:vegan". An answer for the whole order applies to all its people.
         question, _, answer = selection.get("answer", "").partition(":")
         skips_answer_check = not question or question in (order.answers or {})
         return (

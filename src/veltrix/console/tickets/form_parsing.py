@@ -80,6 +80,8 @@ class TicketTypesParser:
         self._currency_changed = self._is_draft and form.changed("currency")
         self._existing_types = {ticket.key: ticket for ticket in ticket_types(event)}
         self._vat = vat_rate(event)
+        # The price areas of a seating plan are pools too. Their sizes follow from the plan, so none of them
+        # is treated as the venue pool.
         self._areas = price_areas(event)
         self._venue_pool = "" if venue_pool(event) in self._areas else venue_pool(event)
         # The price steps of each parsed ticket type, with the final step last.
@@ -92,7 +94,7 @@ class TicketTypesParser:
         """The form field that deleted a ticket type, by the key of each of its price steps."""
         self.pools: dict[str, dict[str, Any]] = {pool.key: msgspec.to_builtins(pool) for pool in event.pools}
         self._used_keys = {*self.pools, *(ticket_type.key for ticket_type in event.categories)}
-        for row in form.rows("p"):
+        for row in form.rows("p"):  # the rows "p0.", "p1.", … are the shared pools
             self._parse_shared_capacity(row)
 
     def parse_row(self, row: Row, *, extra: bool) -> None:
@@ -102,16 +104,18 @@ class TicketTypesParser:
             return
         if ticket is None and not any(row.text(name) for name in ("title", "price", "open")):
             return
+        # "place" is the row's position in the list.
         self._is_reordered = self._is_reordered or (ticket is not None and row.changed("place"))
         final_step = self._parse_last_step(row, ticket, extra=extra)
         steps = self._parse_earlier_steps(row, ticket, final_step)
+        # `after` links each price step to the step before it.
         if steps:
             final_step["after"] = steps[-1]["key"]
         elif ticket is not None and ticket.steps:
             final_step["after"] = ticket.steps[0].after
         self._parsed_types.append([*steps, final_step])
         self._record_error_fields(final_step, row, _LAST_STEP_FIELDS)
-        if not row.text("who"):
+        if not row.text("who"):  # no restriction on who may buy
             self._public_keys.update(entry["key"] for entry in self._parsed_types[-1])
 
     def apply_day_capacities(self, form: Row) -> None:
@@ -120,6 +124,8 @@ class TicketTypesParser:
         if form.text("seats_day") and self._venue_pool:
             for day in days:
                 self._resize(day, form, "seats_day")
+            # Resize the venue pool, and the pools of ticket types that are as large, so that they do not
+            # limit sales: 100 seats per day ("seats_day") on three days allow 300 day tickets.
             venue_capacity = self.pools[self._venue_pool]["capacity"]
             if isinstance(seats := form.integer("seats_day"), int):
                 for pool in (
@@ -128,6 +134,7 @@ class TicketTypesParser:
                 ):
                     if pool and pool not in days and self.pools[pool]["capacity"] == venue_capacity:
                         self.pools[pool]["capacity"] = seats * len(days)
+        # Reassign the day pools of each entry, unless its days are unchanged and no daily capacity is set.
         stored_days = {ticket_type.key: ticket_type.days or None for ticket_type in self._event.categories}
         for entry in self.categories:
             valid_days = entry.get("days") or None

@@ -31,7 +31,7 @@ _HEALTH: Final = Row(
             [Query('count(ALERTS{alertstate="firing", alertname=~"Veltrix.*"}) or vector(0)')],
             "VeltrixServiceGone",
             Kind.STAT,
-            good_below(1, 3),
+            good_below(warning=1, bad=3),
         ),
         Panel(
             "Reachable processes",
@@ -40,7 +40,7 @@ _HEALTH: Final = Row(
             [Query('sum(up{job="veltrix"}) / count(up{job="veltrix"})')],
             "VeltrixProcessDown",
             Kind.STAT,
-            good_above(0.5, 1),
+            good_above(bad=0.5, warning=1),
         ),
         Panel(
             "Registrations and other commands accepted",
@@ -57,7 +57,7 @@ _HEALTH: Final = Row(
             [Query(f"max({OLDEST_UNDECIDED_AGE})")],
             "VeltrixOldestUndecided",
             Kind.STAT,
-            good_below(1, 10),
+            good_below(warning=1, bad=10),
         ),
         Panel(
             "Oldest unsent notice",
@@ -66,7 +66,7 @@ _HEALTH: Final = Row(
             [Query("max(veltrix_notice_oldest_pending_seconds)")],
             "VeltrixNoticesLate",
             Kind.STAT,
-            good_below(60, 600),
+            good_below(warning=60, bad=600),
         ),
         Panel(
             "Invariants violated in the last hour",
@@ -75,7 +75,7 @@ _HEALTH: Final = Row(
             [Query("sum(increase(veltrix_invariant_violations_total[1h]))")],
             "VeltrixInvariantViolated",
             Kind.STAT,
-            good_below(0.5, 1),
+            good_below(warning=0.5, bad=1),
         ),
         Panel(
             "Firing and pending alerts",
@@ -90,6 +90,7 @@ _HEALTH: Final = Row(
     ],
 )
 
+# The burn rate is how fast errors use up the 30-day error budget. At 14.4, one hour uses 2% of it.
 _OBJECTIVES: Final = Row(
     "Objectives and error budgets",
     [
@@ -100,7 +101,7 @@ _OBJECTIVES: Final = Row(
             [Query("veltrix:objective_budget_left:ratio30d", "{{objective}}")],
             "VeltrixAcceptedBudgetBurns",
             Kind.STAT,
-            good_above(0, 0.5),
+            good_above(bad=0, warning=0.5),
             description="accepted: 99.99 % without an error of ours; decided: 99.9 % within 1 s; notices: "
             "99.9 % accepted within 60 s; pages: 99.99 % without an error page; waiting: 99.9 % without a "
             "waiting page. At 0 the objective of the last 30 days is missed.",
@@ -113,7 +114,7 @@ _OBJECTIVES: Final = Row(
             [Query("veltrix:objective_burn:rate1h", "{{objective}}")],
             "VeltrixDecidedBudgetBurns",
             Kind.STAT,
-            good_below(1, 14.4),
+            good_below(warning=1, bad=14.4),
             description="At 1, the budget lasts 30 days.",
             width=12,
         ),
@@ -123,7 +124,7 @@ _OBJECTIVES: Final = Row(
             Unit.UNITLESS,
             [Query("veltrix:objective_burn:rate5m", "{{objective}}")],
             "VeltrixNoticesBudgetBurns",
-            thresholds=good_below(1, 14.4),
+            thresholds=good_below(warning=1, bad=14.4),
             width=12,
         ),
         Panel(
@@ -184,7 +185,7 @@ _FLOW: Final = Row(
                 for share, name in ((0.5, "median"), (0.99, "99 of 100"), (0.999, "999 of 1000"))
             ],
             "VeltrixDecidedBudgetBurns",
-            thresholds=good_below(0.05, 1),
+            thresholds=good_below(warning=0.05, bad=1),
             description="Values above 10 s are shown as 10 s.",
         ),
         Panel(
@@ -212,7 +213,7 @@ _PROCESSES: Final = Row(
                 )
             ],
             "VeltrixEventLoopLag",
-            thresholds=good_below(0.8, 0.95),
+            thresholds=good_below(warning=0.8, bad=0.95),
         ),
         Panel(
             "Delay of the event loop",
@@ -226,7 +227,7 @@ _PROCESSES: Final = Row(
                 )
             ],
             "VeltrixEventLoopLag",
-            thresholds=good_below(0.05, 0.25),
+            thresholds=good_below(warning=0.05, bad=0.25),
         ),
         Panel(
             "Clocks",
@@ -258,7 +259,7 @@ _PROCESSES: Final = Row(
                 )
             ],
             "VeltrixBoundReached",
-            thresholds=good_below(0.5, 0.8),
+            thresholds=good_below(warning=0.5, bad=0.8),
         ),
         Panel(
             "Open files in use",
@@ -272,7 +273,7 @@ _PROCESSES: Final = Row(
                 )
             ],
             "VeltrixOpenFiles",
-            thresholds=good_below(0.5, 0.8),
+            thresholds=good_below(warning=0.5, bad=0.8),
         ),
         Panel(
             "Warnings and errors logged",

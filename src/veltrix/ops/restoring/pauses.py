@@ -54,7 +54,7 @@ async def pause_events(session: RestoreSession, *, all_sales: bool) -> None:
             if (
                 draw_terms
                 and event.has_pending_draw
-                and not event.draw
+                and not event.draw  # the backup has no progress of the draw
                 and draw_terms.closes_ms <= restore.restored_ms
             ):
                 await restores.pause(event, Pause.DRAW, restore)
@@ -76,6 +76,8 @@ async def _events_with_unknown_payments(
     for record in await store.all_current(organizer):
         item = record.value
         if item.kind is UnaccountedKind.UNKNOWN_PAYMENT and item.state is UnaccountedState.OPEN:
+            # If the event's id is unknown, the title in the provider's description (`listed`) narrows down
+            # the possible events.
             event_ids_and_titles.add((record.document.event, item.listed.title if item.listed else ""))
     return {
         event.id
@@ -85,6 +87,7 @@ async def _events_with_unknown_payments(
 
 
 async def paused_events(stores: ReadOnlyStores) -> list[OpenItem]:
+    """List the pauses that organizers have not ended yet, for the operator."""
     restores = RestoreStore(stores.documents)
     if await restores.last() is None:
         return []

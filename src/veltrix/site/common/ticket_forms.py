@@ -44,6 +44,7 @@ class TicketForm(NamedTuple):
         return self.category, *(addon.key for addon in self.addons), *self.timed
 
     def hidden_fields(self, index: int) -> dict[str, str]:
+        # The field names of the first ticket start with "s0.", those of the second with "s1.", and so on.
         fixed = (addon for addon in self.addons if addon.key not in self.offered)
         return {f"s{index}.category": self.category} | {
             addon_field(index, addon.key, addon.group): addon.key for addon in fixed
@@ -61,19 +62,21 @@ def ticket_form(
     is_included: bool,
 ) -> TicketForm:
     """Build one ticket's form. `is_included` marks a group member covered by the group's price."""
-    ticket = next((candidate for candidate in page_view.orderable if candidate.key == type_key), None)
-    if ticket is None:
+    ticket_type = next((candidate for candidate in page_view.orderable if candidate.key == type_key), None)
+    if ticket_type is None:
         return TicketForm("", "")
-    choice = None if is_included else ticket.choice
-    if not ticket.admits:
-        return TicketForm(type_key, ticket.title, choice=choice, asks=bool(choice), is_donation=True)
+    choice = None if is_included else ticket_type.choice
+    if not ticket_type.admits:  # a type that admits nobody is a donation
+        return TicketForm(type_key, ticket_type.title, choice=choice, asks=bool(choice), is_donation=True)
     fitting = [addon for addon in page_view.addons if addon.fits(type_key) and addon.offer in ON_SALE]
     chosen = addons_chosen(values, index, fitting)
     offered = tuple(addon.key for addon in fitting if offers_addons)
+    # An invitee's further tickets are for companions. Their sections always ask something, as do all sections
+    # if the event wants each attendee's name (`page_view.names`).
     is_companion = index > 0 and "invitation" in values
     return TicketForm(
         type_key,
-        ticket.title,
+        ticket_type.title,
         tuple(addon for addon in fitting if addon.key in chosen),
         offered,
         choice,

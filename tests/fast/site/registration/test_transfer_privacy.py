@@ -33,16 +33,18 @@ async def pay_and_cancel_box_ticket(harness):
     return registration, link
 
 
-@pytest.mark.parametrize(("way", "by"), TRANSFER_CASES)
-async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
+@pytest.mark.parametrize(("way", "initiator"), TRANSFER_CASES)
+async def test_buyer_and_new_holder_see_none_of_each_others_data(way, initiator):
     """Bo adds a supper, pays it and cancels everything. Each is notified of their own refund."""
     async with transfer_harness() as harness:
         public = harness.platform.public
         registration, first_link = await pay_and_cancel_box_ticket(harness)
         received_id, ada_link, bo_link = await harness.pass_on(
-            way, first_link if by == "holder" else registration
+            way, first_link if initiator == "holder" else registration
         )
+        # This sentence is the only place where Bo may see Ada's name.
         harness.seen["bo"] = [harness.seen["bo"][0].replace("Ada Lovelace has passed a ticket on to you", "")]
+        # Only a transfer of everything gives Bo the same registration, and Ada a new link.
         assert (received_id == registration) == (ada_link != first_link) == (way == "all")
         assert "You get €37 back" in await harness.page("ada", ada_link)
         page = await harness.page("bo", bo_link)
@@ -60,6 +62,7 @@ async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
         assert (await harness.mails()).keys() == {"bo"}
         assert (await harness.pay(received_id, 1300)).keys() == {"bo"}
         bo_invoices = (await harness.post(bo_link, "invoices", {"buyer": {"name": "Newman Ltd"}}))["items"]
+        # Bo sees only the invoice for the supper. The earlier invoice documents are Ada's.
         assert [(invoice["id"], invoice["total_minor"]) for invoice in bo_invoices] == [(4, 1300)]
         page = await harness.page("bo", bo_link, dialog="cancel")
         assert "You get €6.50 back By bank transfer." in page
@@ -68,15 +71,19 @@ async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
         harness.seen["bo"].append(str(await harness.post(bo_link, "cancel")))
         mails = await harness.mails()
         assert all(sums in mails["bo"] for sums in ("To be refunded: €6.50", "Fee: €6.50 Paid: €13 "))
+        # Ada gets half of the €40 ticket. If Bo took over the whole registration, that registration also
+        # holds the €37 for her box ticket.
         assert f"To be refunded: {'€57' if way == 'all' else '€20'} " in mails["ada"]
         assert link_in(mails["ada"]) == ada_link
-        await harness.wait_for_document_mail(ada_link, 6 if way == "all" else 8)
+        corrected_invoice_number = 6 if way == "all" else 8
+        await harness.wait_for_document_mail(ada_link, corrected_invoice_number)
         assert ("Passed on" if way == "all" else "What you passed on") in await harness.page("ada", ada_link)
 
         saved = await public.post(f"/r/{ada_link}/refund-account", data=ADAS_ACCOUNT)
         assert saved.status_code == 303
         assert "DE89 … 3000" in await harness.page("ada", ada_link)
         assert "Which account should it go to?" in await harness.page("bo", bo_link)
+        # A negative payment records both refunds: Ada's €57 or €20, and Bo's €6.50.
         mails = await harness.pay(received_id, -6350 if way == "all" else -2650)
         assert "been refunded €6.50" in mails["bo"]
         assert f"been refunded {'€57' if way == 'all' else '€20'} " in mails["ada"]

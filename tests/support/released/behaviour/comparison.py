@@ -27,12 +27,17 @@ def play(
 ) -> tuple[Observations, Observations]:
     """Return what the stories whose names match `only` observe in two checkouts."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("VELTRIX_")}
+    # Some stories run the API manual's examples, which call curl.
     environment |= {} if shutil.which("curl") else install_curl_replacement(work)
+    # Veltrix listens on one socket, and mocks of Stripe and of a webhook receiver on the other.
     # Stored data has the addresses of both sockets, so the versions share them.
-    with socket.create_server(("127.0.0.1", 0)) as front, socket.create_server(("127.0.0.1", 0)) as outside:
+    with (
+        socket.create_server(("127.0.0.1", 0)) as veltrix_socket,
+        socket.create_server(("127.0.0.1", 0)) as mock_socket,
+    ):
 
         def observe(checkout: Path, output: Path) -> Observations:
-            sockets = [front.fileno(), outside.fileno()]
+            sockets = [veltrix_socket.fileno(), mock_socket.fileno()]
             source = checkout / "src"
             task = {"source": source, "output": output, "earlier_output": work / "earlier"}
             task |= {"manual": earlier / "docs/api", "only": only, "seeds": list(seeds), "sockets": sockets}
@@ -51,6 +56,7 @@ def changes(earlier: Observations, later: Observations) -> list[Difference]:
     """Return all differences except new fields and rewording. If a status differs, report only the status."""
     result = []
     for label, before in earlier.items():
+        # `differences` compares responses by (user, path), so the label is wrapped in such a key.
         step = list(differences({RequestKey("", label): before}, {RequestKey("", label): later.get(label)}))
         statuses = [difference for difference in step if difference.field == "status"]
         result += statuses or [difference for difference in step if not _is_reworded(difference, before)]

@@ -20,28 +20,43 @@ from tests.support.released.behaviour.virtual_time import seeded_entropy, virtua
 
 
 def main(
-    source: str, output: str, earlier_output: str, manual: str, only: str, seeds: int, sockets: list[int]
+    source: str,
+    output: str,
+    earlier_output: str,
+    manual: str,
+    only: str,
+    seeds: list[int],
+    sockets: list[int],
 ) -> None:
-    """Run the selected stories. Every part but the first starts from data written by the earlier version."""
+    """Run the stories whose names match the pattern `only`, and write their data to the folder `output`.
+
+    A story has one or more parts. Each later part starts from the data that the earlier version left in
+    `earlier_output` after the previous part, which simulates an upgrade in the middle of the story.
+
+    `manual` is the folder of the API manual, whose examples are stories too, and `seeds` add random stories.
+    `sockets` are two inherited descriptors: for Veltrix, and for mocks of Stripe and of a webhook receiver.
+    """
     assert Path(veltrix.__file__).is_relative_to(source), veltrix.__file__
-    front, outside = (socket.socket(fileno=descriptor) for descriptor in sockets)
+    veltrix_socket, mock_socket = (socket.socket(fileno=descriptor) for descriptor in sockets)
     transcript = {}
     for name, parts in stories(Path(manual), seeds).items():
         for number, part in enumerate(parts if re.fullmatch(only, name) else ()):
             directory = Path(output, name, str(number))
-            memory = StoryState(Random(name))
+            story_state = StoryState(Random(name))
             directory.mkdir(parents=True)
             if number:
                 shutil.copytree(Path(earlier_output, name, str(number - 1)), directory, dirs_exist_ok=True)
-                memory = pickle.loads((directory / "memory").read_bytes())
-                memory.transcript.entries.clear()
+                story_state = pickle.loads((directory / "memory").read_bytes())
+                story_state.transcript.entries.clear()
             # Each version gets different random bytes, so no comparison depends on equal random values.
             with virtual_time() as loop, seeded_entropy(f"{Path(output).name} {name} {number}"):
-                site = Site(loop, directory, front, outside, memory)
+                site = Site(loop, directory, veltrix_socket, mock_socket, story_state)
                 with site.serving():
                     part(site)
-            (directory / "memory").write_bytes(pickle.dumps(memory))
-            transcript |= {f"{name}: {label}": entry for label, entry in memory.transcript.entries.items()}
+            (directory / "memory").write_bytes(pickle.dumps(story_state))
+            transcript |= {
+                f"{name}: {label}": entry for label, entry in story_state.transcript.entries.items()
+            }
     Path(output, "transcript.json").write_text(json.dumps(transcript), encoding="utf-8")
 
 
