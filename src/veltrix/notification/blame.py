@@ -41,6 +41,11 @@ class _Suspect:
 
     @property
     def is_at_fault(self) -> bool:
+        """Whether the evidence blames this mail rather than the account.
+
+        It does if new mails have repeatedly overtaken this one. Otherwise the mail must keep being refused: a
+        few times if a new mail was accepted promptly, or else through the whole retry schedule of over a day.
+        """
         if self.later_acceptances >= limits.BLAME_OVERTAKEN:
             return True
         refusals_needed = (
@@ -89,6 +94,8 @@ class _Evidence:
         self.recently_refused[notice_id] = suspect
         if len(self.suspects) > limits.BLAME_SUSPECTS_MAX:
             self.forget(next(iter(self.suspects)))
+        # Collect the recipients whose refusals point to the account. A refusal does not if a new mail was
+        # accepted promptly after it, unless its response is already attributed to the account.
         recipients = {
             other.recipient
             for other in self.recently_refused.values()

@@ -89,9 +89,10 @@ class RegistrationListOperations:
         if any(param.name in query for param in SEARCH_PARAMS):
             return await self._search(cached_event, query, limit)
         row_filter = parse_filter(cached_event.event, query)
+        # Validate the address, and take the first of the spellings under which it may be stored.
         email = email_spellings("query:email", query["email"])[0] if "email" in query else None
         person = "" if email is None else cached_event.hashes.person(email)
-        # A cursor is valid only with the same filters. `FILTERS[0]`, the status, is added below.
+        # A cursor is valid only with the same filters. `FILTER_PARAMS[0]`, the status, is added below.
         other_filters = "".join(
             f"&{param.name}={query[param.name]}" for param in FILTER_PARAMS[1:] if param.name in query
         )

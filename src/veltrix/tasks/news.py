@@ -1,7 +1,8 @@
-"""Decides which notifications an organization is due: for to-do items (tasks) that are new, have been open
-for long or are near their deadline, and for the daily sales summary.
+"""Decides when to notify an organization of its to-do items (tasks), and when to send its sales summary.
 
-`TaskNotifier` stores the state between calls.
+A task groups the cases of one kind: "3 refunds are owed" is one task with three cases. A notification is due
+if a task is new, has new cases, has been open for long, or is near its deadline. `TaskNotifier` stores the
+state between calls.
 """
 
 from __future__ import annotations
@@ -19,15 +20,14 @@ from veltrix.tasks.task_list import TaskListing
 
 
 class LastNotification(msgspec.Struct):
-    """The last notification of an open task.
-
-    `recalled_ms` is the deadline whose reminder was already sent.
-    """
+    """The last notification of an open task."""
 
     event: str
     at_ms: int
     cases: frozenset[str]
+    """The ids of the cases that were open at that time."""
     recalled_ms: int
+    """The deadline whose reminder was already sent, or 0."""
     is_repeat: bool = False
     """Whether the notification was only a reminder, without new cases."""
 
@@ -53,6 +53,7 @@ class NotificationState(msgspec.Struct):
     def take_tasks(self, listing: TaskListing, now_ms: int) -> list[Task]:
         """Return the tasks that are due for a notification, and mark them as notified."""
         tasks = {task.id: task for task in listing.tasks if task.kind.spec.notify is not Notify.NEVER}
+        # Forget finished tasks. If an event's data is outdated, its unlisted tasks may still be open.
         self.tasks = {
             task_id: last
             for task_id, last in self.tasks.items()
@@ -88,6 +89,7 @@ class NotificationState(msgspec.Struct):
             tickets, paid_minor = after = occupancy(view)[0] - snapshot.test_tickets, snapshot.paid_minor
             if after != before:
                 self.sold[event] = after
+                # Report nothing on the first call, or for an event that had ended by the last summary.
                 if 0 < self.summary_ms < view.event.spec.ends_ms():
                     sales.append(Sale(event, tickets - tickets_before, paid_minor - paid_before))
         self.summary_ms = now_ms

@@ -2,8 +2,10 @@
 rebook.
 
 An arrangement confirms an order without a payment: it was `paid_elsewhere`, or the buyer may `pay_later`.
-Most tests drive an in-process platform through a `Player`, with random seed 1. Its `observe()` refreshes
-`snapshot`, and its `sightings` are the pages and mails that people have seen (a mail has an `address`).
+
+Most tests run an in-process platform with random seed 1. A `Player` sends the requests of a person, or of the
+organizer if the person is None. Its `sightings` are the pages and mails that people have seen; only a mail
+has an `address`.
 """
 
 from __future__ import annotations
@@ -25,18 +27,18 @@ from veltrix.domain.orders.registration import Arranged, Arrangement
 
 async def import_one_person(transport, kind, query):
     """Set up an event or series, import one person and return the scenario's `Player`."""
-    driver = Player(transport, Setup(kind, "100 % refund", starts_in_days=120, transfer_days=14), seed=1)
-    await driver.set_up()
+    player = Player(transport, Setup(kind, "100 % refund", starts_in_days=120, transfer_days=14), seed=1)
+    await player.set_up()
     row = {
-        "contact": driver.world.add_person("Ada").contact,
+        "contact": player.world.add_person("Ada").contact,
         "seats": [{"category": "std"}],
         "payment": "transfer",
     }
-    await driver.request_ok(
-        "POST", f"/v1/events/{driver.events[0].id}/imports?{query}", json.dumps(row).encode()
+    await player.request_ok(
+        "POST", f"/v1/events/{player.events[0].id}/imports?{query}", json.dumps(row).encode()
     )
-    await driver.refresh_snapshot()
-    return driver
+    await player.refresh_snapshot()
+    return player
 
 
 @pytest.mark.parametrize(
@@ -51,11 +53,11 @@ def test_silent_import_sends_no_payment_reminder_or_expiry_mail(query, status):
     """The 24 simulated days pass the payment deadline, so an order without an arrangement expires."""
 
     async def scenario(transport):
-        driver = await import_one_person(transport, "event", f"mail=false{query}")
+        player = await import_one_person(transport, "event", f"mail=false{query}")
         for _ in range(8):
             transport.skip(timedelta(days=3))
-            await driver.refresh_snapshot()
-        return [order.data["status"] for order in driver.snapshot.registrations], driver.sightings
+            await player.refresh_snapshot()
+        return [order.data["status"] for order in player.snapshot.registrations], player.sightings
 
     assert run_in_process(1, scenario) == ([status], [])
 
@@ -64,12 +66,12 @@ def test_silent_import_sends_no_payment_reminder_or_expiry_mail(query, status):
 def test_arrangement_is_kept_when_rebooking(arrangement, due_minor):
 
     async def scenario(transport):
-        driver = await import_one_person(transport, "series", f"arrangement={arrangement}")
-        (old,) = driver.snapshot.registrations
-        await driver.request_ok(
-            "POST", f"/v1/registrations/{old.id}/other-dates", {"event": driver.events[1].id}
+        player = await import_one_person(transport, "series", f"arrangement={arrangement}")
+        (old,) = player.snapshot.registrations
+        await player.request_ok(
+            "POST", f"/v1/registrations/{old.id}/other-dates", {"event": player.events[1].id}
         )
-        (new,) = (order for order in (await driver.refresh_snapshot()).registrations if order.active)
+        (new,) = (order for order in (await player.refresh_snapshot()).registrations if order.active)
         return new.event.label, new.data["status"], new.active_items[0].get("arrangement"), new.amount("due")
 
     assert run_in_process(1, scenario) == ("date 2", "confirmed", arrangement, due_minor)
@@ -79,9 +81,9 @@ def test_invoice_is_refused_for_a_ticket_paid_elsewhere():
     """The invoice would state a price of zero."""
 
     async def scenario(transport):
-        driver = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
-        (order,) = driver.snapshot.registrations
-        return (await driver.attempt(None, f"/v1/registrations/{order.id}/invoices", {})).problem
+        player = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
+        (order,) = player.snapshot.registrations
+        return (await player.attempt(None, f"/v1/registrations/{order.id}/invoices", {})).problem
 
     assert run_in_process(1, scenario) == "payment_refused"
 
@@ -91,13 +93,13 @@ def test_cancelled_event_refers_people_who_paid_elsewhere_to_the_organizer(kind)
     """The sentence must appear both in a mail (True) and on a page (False)."""
 
     async def scenario(transport):
-        driver = await import_one_person(transport, kind, "arrangement=paid_elsewhere")
-        driver.sightings.clear()
-        await driver.request_ok("POST", f"/v1/events/{driver.events[0].id}/cancel", {})
-        await driver.refresh_snapshot()
-        (person,) = driver.world.people
-        await driver.request(person, "GET", f"/r/{person.links[-1]}?lang=en")
-        texts = [(bool(sighting.address), " ".join(sighting.text.split())) for sighting in driver.sightings]
+        player = await import_one_person(transport, kind, "arrangement=paid_elsewhere")
+        player.sightings.clear()
+        await player.request_ok("POST", f"/v1/events/{player.events[0].id}/cancel", {})
+        await player.refresh_snapshot()
+        (person,) = player.world.people
+        await player.request(person, "GET", f"/r/{person.links[-1]}?lang=en")
+        texts = [(bool(sighting.address), " ".join(sighting.text.split())) for sighting in player.sightings]
         return {is_mail for is_mail, text in texts if "the organizer refunds them directly" in text}
 
     assert run_in_process(1, scenario) == {True, False}
@@ -106,13 +108,13 @@ def test_cancelled_event_refers_people_who_paid_elsewhere_to_the_organizer(kind)
 def test_the_mail_about_a_cancelled_order_says_who_refunds():
 
     async def scenario(transport):
-        driver = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
-        driver.sightings.clear()
-        (order,) = driver.snapshot.registrations
-        await driver.request_ok("POST", f"/v1/registrations/{order.id}/cancel", {})
-        await driver.refresh_snapshot()
+        player = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
+        player.sightings.clear()
+        (order,) = player.snapshot.registrations
+        await player.request_ok("POST", f"/v1/registrations/{order.id}/cancel", {})
+        await player.refresh_snapshot()
         return " ".join(
-            word for sighting in driver.sightings if sighting.address for word in sighting.text.split()
+            word for sighting in player.sightings if sighting.address for word in sighting.text.split()
         )
 
     assert "any refund comes directly from the organizer" in run_in_process(1, scenario)

@@ -69,7 +69,10 @@ async def test_readable_export_by_ticket_imports_with_orders_kept_together():
 
 
 async def confirmed_orders(platform, event):
-    """Return the data of the confirmed registrations, without ids and times."""
+    """Return (name, answers, metadata, tickets) for each confirmed registration.
+
+    Each ticket is (ticket type, attendee, answers).
+    """
     orders = (await platform.organizer.get(f"/v1/events/{event}/registrations?status=confirmed")).json()[
         "items"
     ]
@@ -96,14 +99,16 @@ async def test_reimport_adds_nobody_to_the_same_event_and_everybody_to_another(f
         assert await confirmed_orders(platform, event) == before
         other_event = await platform.open_event(**EVENT, slug="next")
         rows, last_line = await import_file(platform, other_event, exported, media_type)
+        # The third order is Eve's, which was cancelled.
         assert [row["result"] for row in rows] == ["accepted", "accepted", "refused"], rows
         after = await confirmed_orders(platform, other_event)
         if by == "seat":
             assert after == before
         else:
-            assert [order[:3] for order in after] == [order[:3] for order in before]
-            assert [[seat[0] for seat in order[3]] for order in after] == [
-                [seat[0] for seat in order[3]] for order in before
+            # With one row per order, compare the orders' own data, and only the types of their tickets.
+            assert [details for *details, _ in after] == [details for *details, _ in before]
+            assert [[ticket_type for ticket_type, _, _ in tickets] for *_, tickets in after] == [
+                [ticket_type for ticket_type, _, _ in tickets] for *_, tickets in before
             ]
 
 

@@ -57,7 +57,14 @@ class MessageHarness:
         self.notifications, self.event = harness, event
         self.settings = MemoryNotificationSettings()
         notices: Any = harness.notices
-        self.process = harness.new_process(NotificationStores(self.settings, notices, notices, Any, KEY))
+        stores = NotificationStores(
+            self.settings,
+            deliveries=notices,
+            action_executor=notices,
+            webhook_transport=Any,  # a placeholder, because no webhooks are sent
+            secret_key=KEY,
+        )
+        self.process = harness.new_process(stores)
         self.runner = AdminActionRunner(
             self.settings, notices, self.process.dispatcher.clock, lambda: None, ("email",), harness.ledger
         )
@@ -67,7 +74,7 @@ class MessageHarness:
     ) -> int:
         """Store a message's texts, and return its number."""
         content = msgspec.msgpack.encode(MessageContent(texts, expires_ms))
-        payload = encrypt_secret(content, KEY, b"n" * 12, ORGANIZER, AdminActionKind.MESSAGE)
+        payload = encrypt_secret(content, KEY, nonce=b"n" * 12, owner=ORGANIZER, name=AdminActionKind.MESSAGE)
         action = AdminAction(
             AdminActionKind.MESSAGE,
             ORGANIZER,
@@ -86,8 +93,8 @@ class MessageHarness:
             ORGANIZER,
             self.notifications.clock.ms,
             wanted,
-            str(message_number),
-            hashes,
+            target=str(message_number),
+            addresses=hashes,
         )
         await self.settings.add_action(action)
         while await self.runner.step():

@@ -78,9 +78,12 @@ class Machine:
         return self.config.data.directory
 
     async def back_up(self, parent=None):
-        await back_up(self.config, parent or self.data.parent / "backups", None, None, lambda *_: None)
+        await back_up(
+            self.config, parent or self.data.parent / "backups", keys=None, keep=None, step=lambda *_: None
+        )
 
     async def shop(self):
+        """Return a context manager for an organizer whose event is paid through the fake Stripe."""
         key, text = new_api_key("acme", list(Scope), SystemEntropy(), SystemClock(), "shop")
         async with api_keys(self.config) as access:
             await access.add(key)
@@ -90,7 +93,7 @@ class Machine:
         return await examine_all(self.loaded, DoctorOptions(self.url, canary=False), lambda _: None)
 
     async def reports(self, kind, words):
-        """Count the reports of a problem in `doctor`, `top` and the metrics."""
+        """Count the messages with `words` in `doctor` and in `top`, and read the metric for `kind`."""
         rows = problems([await asyncio.to_thread(fetch, self.url)], [])
         async with httpx.AsyncClient(trust_env=False) as http:
             metrics = (await http.get(f"{self.url}/metrics")).text
@@ -112,7 +115,7 @@ async def machine(tmp_path, monkeypatch):
     for name, value in SHORT_LIMITS.items():
         monkeypatch.setattr(limits, name, value)
     chat = Chat()
-    with closing(FaultyStripe(prompt=True)) as stripe:
+    with closing(FaultyStripe(prompt=True)) as stripe:  # it sends its webhooks without delay
         async with served_app(chat) as chat_url, serving(MailServer()) as smtp:
             settings = {
                 "HTTP_PORT": 0,

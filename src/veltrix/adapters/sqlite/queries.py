@@ -5,7 +5,11 @@ partition's head (how far its log is processed). Decisions are indexed by comman
 (`decision_index.py`), so those lookups combine the indexed blocks with the newest, unindexed decisions.
 
 In the SQL, `seats` holds tickets, `spots` their reserved seats, and `category` is a ticket type. `person` is
-a keyed hash, and `arrival` numbers registrations in the order of their requests.
+a keyed hash, and `arrival` numbers registrations in the order of their requests. A decision's `subject` is
+the registration or event that it concerns. CROSS JOIN makes SQLite read the tables in the written order.
+
+The id of a decision or fact packs two numbers: `partition << PARTITION_SHIFT | number`, where `number` is the
+decision's log offset or the fact's sequence number. `id & NUMBER_MASK` extracts that number.
 """
 
 from __future__ import annotations
@@ -59,17 +63,22 @@ WHERE e.status IN ('open', 'closed') AND instr(e.spec, CAST('{PENDING_DRAW}' AS 
 _DRAW_ENTRIES: Final = "SELECT snapshot FROM registrations WHERE event = ? AND status <> 'unverified'"
 _DECISION: Final = (
     f"SELECT {DECISION_COLUMNS} FROM decisions WHERE id IN "
-    f"({by_commands_query('SELECT ?1 AS lookup_key', '?2', '?3')})"
+    f"({by_commands_query('SELECT ?1 AS lookup_key', blocks='?2', unindexed='?3')})"
 )
+# The decisions about person ?1 in event ?2 after offset ?3, each with its command's own first fact
+# (`own_seq`). Shifting right and then left keeps only the partition of the decision's id.
 _HISTORY: Final = f"""
 SELECT {DECISION_COLUMNS},
     (SELECT data FROM facts WHERE id = d.id >> {PARTITION_SHIFT} << {PARTITION_SHIFT} | d.own_seq)
 FROM decisions d
-WHERE id IN ({by_people_query("SELECT ?1 AS lookup_key", "?5", "?6")})
+WHERE id IN ({by_people_query("SELECT ?1 AS lookup_key", blocks="?5", unindexed="?6")})
     AND event = ?2 AND id & {NUMBER_MASK} > ?3
 ORDER BY id LIMIT ?4
 """
 TAKEN_SEATS: Final = "SELECT spot, seat FROM spots WHERE event = ?"
+# For each [id, event, person, arrival] in ?1, finds the same person's first active registration before it.
+# The candidates come from the unindexed decisions ?3 and from the index's blocks ?2, in which `holder = 1`
+# marks the decisions that gave the person a registration.
 _EARLIER_REGISTRATIONS: Final = f"""
 WITH newest AS MATERIALIZED (
     SELECT person, subject FROM decisions WHERE id IN (SELECT value FROM json_each(?3))
@@ -88,11 +97,9 @@ SELECT asked.value ->> 0, (
     ORDER BY r.arrival LIMIT 1
 ) FROM json_each(?1) asked
 """
-"""Finds the same person's first active registration before each [id, event, person, arrival] in ?1.
-
-?2 lists the index's blocks, and ?3 the ids of unindexed decisions.
-"""
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM partitions WHERE partition = ?"
+# The facts of organizer ?1 in partition ?2, from sequence number ?3 on. A decision has caused `d.facts`
+# consecutive facts, beginning with `d.first_seq`.
 _FACTS_OF_ORGANIZER: Final = f"""
 SELECT f.data FROM decisions AS d CROSS JOIN facts AS f
     ON f.id >= (?2 << {PARTITION_SHIFT}) + max(d.first_seq, ?3)
@@ -127,7 +134,7 @@ _REGISTRATIONS_OF_PERSON: Final = f"""
 SELECT r.snapshot
 FROM (
     SELECT DISTINCT subject FROM decisions
-    WHERE id IN ({by_people_query("SELECT ?2 AS lookup_key", "?4", "?5", holder=True)})
+    WHERE id IN ({by_people_query("SELECT ?2 AS lookup_key", blocks="?4", unindexed="?5", holder=True)})
 )
 CROSS JOIN registrations r ON r.id = subject
 WHERE r.event = ?1 AND r.person = ?2 AND r.arrival > ?3 ORDER BY r.arrival

@@ -44,9 +44,9 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
 _NEWEST_DEFAULTS: Final = {
-    "one_application": True,
-    "hides_details": True,
-    "transfers_in_time": True,
+    "one_application": True,  # somebody with an active registration cannot apply again
+    "hides_details": True,  # an invitation-only event hides its details from the uninvited
+    "transfers_in_time": True,  # offer bank transfer only while the money can arrive in time
     "transfer_grace_days": limits.TRANSFER_GRACE_DAYS,
 }
 """Default event settings that older versions of the business rules do not support."""
@@ -92,7 +92,7 @@ class NewEventPages:
 
     @console_form("/drafts", "saveDraft", Scope.WRITE)
     async def save_draft(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Autosave the form, or discard the saved draft."""
+        """Autosave the form. The button `later` also leaves the page, and `discard` deletes the draft."""
         draft = fields.get("draft", "")
         if not re.fullmatch(_DRAFT_ID_PATTERN, draft):
             raise Problem("not_found")
@@ -120,6 +120,7 @@ class NewEventPages:
             return await self._form(visitor, fields, invalid_body(), faults)
         language_fields = {f"language.{tag}": "1" for tag in visitor.request.branding.languages}
         try:
+            # The blueprint holds the request bodies for the event and, if it repeats, its series.
             blueprint = _blueprint(language_fields | fields, await _halls(visitor, fields), self._now())
             response = await _create_blueprint(visitor, blueprint, fields)
         except Problem as problem:
@@ -139,6 +140,7 @@ class NewEventPages:
         now = self._now()
         examples = {"title": visitor.text["events"]["unnamed"], "at_door": "1", "time_zone": "UTC"}
         examples["begins"] = f"{now + _EXAMPLE_DATE_OFFSET:%Y-%m-%dT19:00}"
+        # Turn bank transfer off, so that the preview needs no bank account.
         filled = {name: text for name, text in fields.items() if text.strip()} | {"transfer": ""}
         try:
             body = msgspec.json.encode(build_event_body(examples | filled, now))

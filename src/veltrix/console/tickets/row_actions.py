@@ -1,4 +1,9 @@
-"""Applies the buttons of the Tickets page to its form fields, so that the page works without JavaScript."""
+"""Applies the buttons of the Tickets page to its form fields, so that the page works without JavaScript.
+
+The page is one form with a row for each ticket type, extra, access code and code batch. A field's name begins
+with its row's letter and number: `t0.price` is the price of the first ticket type, and `t0.s1.price` belongs
+to one of its price steps. The row that is being edited has the field `open`.
+"""
 
 from __future__ import annotations
 
@@ -14,26 +19,26 @@ ROW_LETTERS: Final = ("t", "x", "c", "b")
 STEP_FIELDS: Final = ("price", "until", "sold", "title")
 _MOVE_OFFSETS: Final = {"up": -1, "down": 1}
 _FIELD_BY_ACTION: Final = {"off": ("off", "1"), "on": ("off", ""), "delete": ("gone", "1")}
-"""The row field and value that each menu action sets."""
+"""The row field and value that each menu action sets. `off` ends the sale, and `gone` deletes the row."""
 
 
 def find_row(fields: Fields, name: str) -> Row | None:
     """Return the row with a name such as `t-regular` (prefix letter and key), or None."""
     letter, _, key = name.partition("-")
-    rows = Row(fields, {}).rows(letter) if letter in ROW_LETTERS else []
+    rows = Row(fields, original={}).rows(letter) if letter in ROW_LETTERS else []
     return next((row for row in rows if row.text("key") == key), None)
 
 
 def find_open_row(fields: Fields) -> Row | None:
     """The row that is being edited."""
-    rows = (row for letter in ROW_LETTERS for row in Row(fields, {}).rows(letter))
+    rows = (row for letter in ROW_LETTERS for row in Row(fields, original={}).rows(letter))
     return next((row for row in rows if row.text("open")), None)
 
 
 def with_open_row(fields: Fields, edit: str, add: str) -> Fields:
     """Return the fields with the row named `edit` open, or with a new open row of the prefix letter `add`."""
     if add in ROW_LETTERS:
-        rows = Row(fields, {}).rows(add)
+        rows = Row(fields, original={}).rows(add)
         # If all existing tickets are valid only for their time slots, the new ticket is too.
         inherited = ["slots_only"] if rows and all(row.text("slots_only") for row in rows) else []
         return fields | {f"{add}{len(rows)}.{name}": "1" for name in ("open", *inherited)}
@@ -77,7 +82,7 @@ def with_action(fields: Fields, action: str, row_name: str, hidden_keys: set[str
         return fields | {row.prefix + name: text}
     if action not in _MOVE_OFFSETS:
         raise Problem("not_found")
-    rows = Row(fields, {}).rows(row_name[0])
+    rows = Row(fields, original={}).rows(row_name[0])
     prefixes = [other.prefix for other in rows if other.text("key") not in hidden_keys - {row.text("key")}]
     index = min(max(prefixes.index(row.prefix) + _MOVE_OFFSETS[action], 0), len(prefixes) - 1)
     # Swap the sort positions (`place`) of the two rows.

@@ -1,8 +1,11 @@
 """Checks that invoices are numbered without gaps, never change, match the charges and list only sold tickets.
 
-The checks replay the facts (stored state changes) of a test run and yield a message per violation. An
-invoiced registration without an `account` was written by the "old rules", versions 10 and earlier of the
-business rules. `seats` holds a registration's tickets, or an invoice line's ticket numbers.
+The checks replay the facts (stored state changes) of a test run and yield a message per violation. An order
+is all that one buyer is charged for, and may span several registrations, such as the dates of a course.
+`seats` holds a registration's tickets, or an invoice line's ticket numbers.
+
+The "old rules" are versions 10 and earlier of the business rules. They stored no `account` on a registration,
+and split an invoice when a ticket was transferred. `Invoice.received` marks the recipient's part.
 """
 
 from __future__ import annotations
@@ -34,6 +37,7 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if registration is None or not registration.invoices:
             continue
         where = f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {registration.id}"
+        # A registration may begin with its part of a split invoice, which does not count as newly issued.
         earlier_invoices = issued.get(
             registration.id, tuple(invoice for invoice in registration.invoices[:1] if invoice.received)
         )
@@ -54,9 +58,8 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
             )
             continue
         # An invoice for several registrations is corrected later; `check_shared_invoices` checks it.
-        awaits_correction = spans_other_registrations(registration.invoices[-1], registration) and len(
-            registration.invoices
-        ) == len(earlier_invoices)
+        is_shared = spans_other_registrations(registration.invoices[-1], registration)
+        awaits_correction = is_shared and len(registration.invoices) == len(earlier_invoices)
         if events[fact.event].status is not EventStatus.CANCELLED and not awaits_correction:
             yield from (f"{where}: {violation}" for violation in _wrong_sum(registration))
 

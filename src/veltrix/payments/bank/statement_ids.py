@@ -1,12 +1,14 @@
-"""Allocates ids for the payments of a bank statement: a command id to record a payment, or a "question" id to
-store it as unmatched for the organizer's review.
+"""Allocates the ids that keep a bank statement's payments from being recorded twice.
 
-Releases up to 0.7.0 derive an id from the event, the references (or else the sender), amount and day, plus
-the payment's position among payments with equal values. A new payment gets the first free position, so that
-these releases recognize it after a rollback and do not record it twice.
+A payment gets a command id, under which it is recorded, or a "question" id, under which it is stored as
+unmatched for the organizer's review.
 
-An id is "claimed" if a stored `SeenPayment` lists it. An id that is used but unclaimed comes from one of
-those releases.
+Ids are derived from the event and the payment's references (or else its sender), amount and day. Payments
+with equal values form a group, and differ by position: if Ada transfers €25 twice on one day, her payments
+get positions 1 and 2. Releases up to 0.7.0 derive the same ids, so they recognize a payment after a rollback.
+
+Later releases also store a `SeenPayment` for each imported payment, which "claims" its ids. An id that is
+used but unclaimed therefore comes from a release up to 0.7.0.
 """
 
 from __future__ import annotations
@@ -79,6 +81,7 @@ class IdAllocator:
         self._claimed = {
             claimed for payment in seen for claimed in (payment.command, *payment.questions) if claimed
         }
+        # A cache by command id. A payment without a registration has the empty id, which needs no lookup.
         self._decisions: dict[str, Decision | None] = {"": None}
         self._last_position: dict[IdGroup, int] = defaultdict(int)
 

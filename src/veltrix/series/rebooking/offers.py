@@ -1,9 +1,8 @@
 """Finds the occurrences of a series that a registration can be rebooked (moved) to, and starts the move.
 
-The API and the order page use `Rebookings`. `by_link` means that the
-ticket holder asks rather than staff. A claim is the stored record that prevents rebooking a registration
-twice. During an upgrade, an event may still run under older business rules without the journal (the record of
-money movements); the legacy job is used in that case.
+The API and the order page use `Rebookings`. A background job makes the move, and a stored record, the claim,
+prevents rebooking a registration twice. During an upgrade, an event may still run under older business rules
+without the journal (the record of money movements); the legacy job is used in that case.
 """
 
 from __future__ import annotations
@@ -42,12 +41,14 @@ from veltrix.web.problems import Problem, refusal_params
 from veltrix.web.requests import HttpRequest
 
 _CANDIDATES_MAX: Final = 60
+"""How many upcoming occurrences are searched for room."""
 _OFFERS_MAX: Final = 20
 _ATTEMPTS_MAX: Final = 20
 """How often a holder can try to rebook to the same occurrence."""
 _UNSUCCESSFUL: Final = frozenset({JobStatus.FAILED, JobStatus.STOPPED})
 
 _JobArguments = tuple[JobKind[Any, Any], RebookingParams | LegacyParams, str]
+"""A job's kind, parameters and idempotency key."""
 
 
 class OpenRefundFiles(Protocol):
@@ -61,7 +62,7 @@ class UsedVisits(Protocol):
     """Implemented by `VisitStore` in `series/passes`."""
 
     async def paid_for(self, queries: Queries, organizer: str, ticket: Registration) -> bool:
-        """Return whether a multi-visit pass paid for a ticket that has no `visit` reference."""
+        """Return whether a multi-visit pass paid for a ticket whose `visit` field does not name one."""
 
 
 class Rebookings:
@@ -129,6 +130,7 @@ class Rebookings:
         rebooked at all. With `target_id`, only that occurrence is considered, however far ahead it is."""
         now_ms = self._ports.clock.now_ms()
         series = await self.series_if_allowed(registration, event, by_staff=by_staff)
+        # `visit` is set if the registration was booked with a multi-visit pass.
         if series is None or registration.is_test_mode or registration.visit is not UNSET:
             return None
         if await self._claims.get(event.organizer, registration.id) is not None:
@@ -137,6 +139,7 @@ class Rebookings:
         email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
         allows_duplicate = by_staff and not series.only_together
         views = list[EventView]()
+        # The empty key stands for keeping the tickets' current entry times.
         slot_keys = ["", *(slot.key for slot in entry_times(event.spec, registration))]
         for occurrence in [
             occurrence
@@ -235,6 +238,7 @@ class Rebookings:
         """Rebook a registration to the target event, and return the new registration. Raises `Problem`.
 
         A repeated request gets the result of the first. `slot` is another entry time for its timed tickets.
+        `by_link` is true if the ticket holder asks, and false for staff.
         """
         job = await self._earlier_job(registration, event, target_id)
         if job is None and any(

@@ -5,8 +5,8 @@ JavaScript, so a POST request is held open and retried on the server. If the out
 waiting page that carries the submitted fields.
 
 A form never takes effect twice: its handler is run again only if the form's idempotency key makes that safe.
-Any other handler starts once the database responds, and retries individual steps through `request.patience`,
-the request's retry policy.
+Any other handler starts once the database responds, and retries individual steps through
+`request.retry_policy`.
 """
 
 from __future__ import annotations
@@ -120,7 +120,8 @@ class WaitingPages:
             if body is None or not path.startswith(_CHECKOUT_PATHS):
                 await form.retry(partial(self._queries.head, 0))  # probe the database
                 if self._now_s() - began_s >= limits.FORM_RETRY_S:
-                    await asyncio.sleep(2 * limits.TICK_INTERVAL_S)  # let seat holds be extended first
+                    # A periodic task extends the seat holds that ran out during the outage. Let it run first.
+                    await asyncio.sleep(2 * limits.TICK_INTERVAL_S)
                     form.require_client()
                 form.may_be_repeated = path.startswith(_ORDER_PATHS) and "key" in dict(_fields(request, body))
             return await (form.retry(attempt) if form.may_be_repeated else attempt())

@@ -76,17 +76,13 @@ def test_every_certificate_setting_is_checked_for_expiry():
         if setting.name in ("ca_file", "certificate_file")
     }
     assert "smtp.ca_file" in certificate_settings
-    keys = {
-        key.replace(".", "_").replace("_certificate", "_key")
-        for key in certificate_settings
-        if "certificate" in key
+    overrides = {name.replace(".", "_"): "/etc/some.pem" for name in certificate_settings}
+    # Give each certificate its private key, too.
+    overrides |= {
+        name.replace("_certificate", "_key"): "/etc/some.key" for name in overrides if "certificate" in name
     }
-    overrides = {key.replace(".", "_"): "/etc/some.pem" for key in certificate_settings} | dict.fromkeys(
-        keys, "/etc/some.key"
-    )
-    assert {
-        key for key, _ in certificate_files(load_valid_config(None, **overrides).config)
-    } == certificate_settings
+    config = load_valid_config(None, **overrides).config
+    assert {name for name, _ in certificate_files(config)} == certificate_settings
 
 
 def test_unowned_partitions_and_roles_fail():

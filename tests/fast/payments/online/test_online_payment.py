@@ -56,6 +56,7 @@ async def test_return_urls_keep_the_chosen_language():
     async with online_shop() as (platform, provider, event):
         _, link = await create_held_order(platform, event)
         await platform.public.post(f"/r/{link}/pay?lang=fr", data={"key": new_idempotency_key()})
+        # `opening` is the request with which the platform opened the provider's checkout page.
         opening = provider.page_of((await start_online_payment(platform, link))["id"]).opening
         for url in (opening.success_url, opening.cancel_url):
             redirect = await platform.public.get(url, headers={"accept-language": "de"})
@@ -100,6 +101,7 @@ async def test_checkout_is_reopened_after_a_lost_provider_response():
         provider.pay(payment["id"])
         await send_payment_webhook(platform, payment["id"])
         await wait_for_status(platform, registration, "confirmed")
+        # The provider has two checkouts, the lost one and its replacement. Neither was refunded.
         assert [page.refunded_minor for page in provider.pages.values()] == [0, 0]
 
 
@@ -118,6 +120,7 @@ async def test_delayed_checkout_gets_a_new_expiry():
             return (await start_online_payment(platform, link))["url"]
 
         await eventually(opened)
+        # The checkout has about an hour again, although its original expiry has passed.
         assert provider.page_of(payment).opening.closes_ms > platform.clock.now_ms() + 50 * 60_000
 
 

@@ -1,4 +1,7 @@
-"""Records the responses of a release comparison scenario, masking values that differ between correct runs."""
+"""Records a scenario's responses, so that the behaviour of two releases can be compared.
+
+Values that differ between correct runs, such as random ids and exact times, are masked.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +16,10 @@ STEP_S = 600
 _NUMBERED = re.compile(r"(?<![a-z])(evt|reg)_[0-9a-f]{8,}")
 _MASKS = {
     re.compile(r"(data:image/png;base64,)[\w+/=]+"): r"\1…",  # compression may differ
-    re.compile(r"(\d{4}-\d\d-\d\d[T ]\d\d:\d)\d(:\d\d(\.\d+)?)?"): r"\g<1>0",
-    re.compile(r"\b(whsec|vk)_[\w+/=-]+"): r"\1_…",
+    re.compile(r"(\d{4}-\d\d-\d\d[T ]\d\d:\d)\d(:\d\d(\.\d+)?)?"): r"\g<1>0",  # 12:34:56 becomes 12:30
+    re.compile(r"\b(whsec|vk)_[\w+/=-]+"): r"\1_…",  # webhook secrets and API keys
     re.compile(r"\b[A-Z0-9]{5,6}-[A-Z0-9]{5,7}\b"): "REFERENCE",
-    re.compile(r"[A-Za-z0-9]{24,}|(?<![A-Za-z0-9])[0-9a-f]{12,}"): "…",
+    re.compile(r"[A-Za-z0-9]{24,}|(?<![A-Za-z0-9])[0-9a-f]{12,}"): "…",  # tokens and hashes
     re.compile(r"\b[A-Z0-9]{4}(-[A-Z0-9]{4}){2}\b"): "CODE",
 }
 _MASKED_FIELDS = frozenset({"arrival", "idempotency_key", "instance", "offset", "request_id", "traceparent"})
@@ -46,7 +49,7 @@ class Transcript:
                 return {self.masked(name): self._field(name, inner) for name, inner in value.items()}
             case list():
                 return [self.masked(item) for item in value]
-            case str() if len(value) > 10:
+            case str() if len(value) > 10:  # all values that need masking are longer than this
                 value = _NUMBERED.sub(self._numbered, value)
                 for pattern, mask in _MASKS.items():
                     value = pattern.sub(mask, value)

@@ -42,7 +42,7 @@ class CheckState(StrEnum):
     FAILED = "failed"
     WAITING = "waiting"
     PASSED = "passed"
-    UNTESTED = "untested"
+    UNTESTED = "untested"  # the step cannot be tested with this API key
 
 
 class Step(msgspec.Struct):
@@ -64,6 +64,7 @@ class Check(msgspec.Struct):
     started_ms: int
     currency: str
     notice_url: str
+    """The URL to which the provider sends webhooks."""
     return_url: str
     steps: dict[str, Step] = {}
     transcript: list[ProviderExchange] = []
@@ -113,6 +114,7 @@ class CheckRun:
         ]
         for name, action in steps:
             step = await self._run(name, action)
+            # With a rejected API key or an unreachable provider, all further steps would fail too.
             if step.reason in ("key", "unreachable"):
                 return
         await self.advance()
@@ -122,7 +124,7 @@ class CheckRun:
         if not self._account.test:
             return
         for name, action in (
-            ("test_payment", partial(self._require_paid, "refunded", instruction="pay")),
+            ("test_payment", partial(self._require_paid, name="refunded", instruction="pay")),
             ("test_refund", self._check_refund),
             ("test_dispute", self._check_dispute),
             ("test_webhook", self._check_webhook_delivery),
