@@ -49,7 +49,10 @@ async def fetch_all(fetch_page, *args):
 @pytest.mark.parametrize(("currency", "amount_minor"), [("EUR", 30_000), ("JPY", 30_000), ("KWD", 30_000)])
 async def test_payout_equals_its_movements_minus_fees(harness, currency, amount_minor):
     """The currencies have two, zero and three decimals."""
-    if currency not in (stripe if isinstance(harness.double, stripe.StripeDouble) else mollie).DIGITS:
+    if (
+        currency
+        not in (stripe if isinstance(harness.double, stripe.StripeDouble) else mollie).DECIMALS_BY_CURRENCY
+    ):
         pytest.skip(f"it does not take {currency}")
     payments = [
         await open_and_pay(harness, id=f"pay_{number:032d}", currency=currency, amount_minor=amount_minor)

@@ -147,7 +147,7 @@ async def test_restart_neither_loses_nor_duplicates_an_order(tmp_path):
     """
     port, backend = free_port(), free_port()
     url = f"http://127.0.0.1:{port}"
-    settings = fast_settings(base_url=f"http://127.0.0.1:{port}", line_shown_after_s=60)
+    settings = fast_settings(base_url=f"http://127.0.0.1:{port}", queue_shown_after_s=60)
     async with (
         running_platform(settings) as platform,
         httpx.AsyncClient(base_url=url, trust_env=False) as client,

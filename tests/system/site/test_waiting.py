@@ -22,7 +22,7 @@ async def test_an_order_a_dialog_and_a_form_continue_after_outages(tmp_path, mon
     meters = NoMeters()
     meters.page_sent = outcomes.append
     async with (
-        running_platform(fast_settings(line_shown_after_s=0.01), meters=meters) as platform,
+        running_platform(fast_settings(queue_shown_after_s=0.01), meters=meters) as platform,
         served(platform) as url,
     ):
         await platform.wait_for_rules_adoption()

@@ -1,8 +1,9 @@
 """The endpoint to which the event page's script submits a registration. It reports the queue position while
 the registration waits for its decision.
 
-A registration that is decided within `line_shown_after_s` gets the same response as from the API. After that,
-the response becomes a stream of server-sent events, so that browsers do not poll while thousands register.
+A registration that is decided within `queue_shown_after_s` gets the same response as from the API. After
+that, the response becomes a stream of server-sent events, so that browsers do not poll while thousands
+register.
 """
 
 from __future__ import annotations

@@ -161,7 +161,7 @@ async def test_browsers_go_through_the_proxy_and_the_organizer_does_not():
 async def test_queued_visitors_poll_availability_and_resume_after_a_reload(monkeypatch, reloads):
     monkeypatch.setattr(visit, "_FAST_POLL_S", 0.01)
     monkeypatch.setattr(visit.Visitor, "_backoff_s", lambda _, seconds, errors: seconds)
-    async with served_shop(fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
+    async with served_shop(fast_settings(queue_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
         event = await shop.platform.open_event(**FREE_EVENT)
         await shop.platform.stop_processing()
         browsing = asyncio.create_task(shop.browse(4, event, reloads=reloads))
@@ -173,7 +173,7 @@ async def test_queued_visitors_poll_availability_and_resume_after_a_reload(monke
 
 
 async def test_queued_visitor_who_reloads_a_sold_out_page_still_gets_the_decision():
-    async with served_shop(fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
+    async with served_shop(fast_settings(queue_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
         event, full_event = [
             await shop.platform.open_event(**FREE_EVENT, pools=[{"key": "main", "capacity": seats}])
             for seats in (1, 0)

@@ -17,7 +17,7 @@ from veltrix.site.event import queue_page
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.web.event_streams import StreamClient, encode_sse_event
 
-FAST_STREAM_SETTINGS = fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)
+FAST_STREAM_SETTINGS = fast_settings(queue_shown_after_s=0.01, stream_coalesce_s=0.01)
 
 
 async def test_intake_admits_in_arrival_order_and_reports_positions():
@@ -115,7 +115,7 @@ async def test_request_is_decided_after_waiting_through_many_heartbeats(monkeypa
     beats = []
     beat = StreamClient.request_heartbeat
     monkeypatch.setattr(StreamClient, "request_heartbeat", lambda client: beats.append(beat(client)))
-    async with running_platform(fast_settings(line_shown_after_s=0.01, stream_heartbeat_s=0.01)) as platform:
+    async with running_platform(fast_settings(queue_shown_after_s=0.01, stream_heartbeat_s=0.01)) as platform:
         event = await platform.open_event()
         turn = asyncio.Event()
 

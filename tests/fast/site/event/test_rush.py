@@ -2,7 +2,7 @@
 
 In each event loop iteration, `Intake` admits up to 50 orders and 8 page requests per stage. The stage sets
 the priority: a buyer's result page comes before an order, and an order before a new visitor's arrival. Orders
-are posted to `/line/<event>`; a high `line_shown_after_s` makes it respond with plain JSON instead of a
+are posted to `/line/<event>`; a high `queue_shown_after_s` makes it respond with plain JSON instead of a
 stream.
 """
 
@@ -35,7 +35,7 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
         "_read_order",
         lambda operations, request: parsed_orders.append(request) or read_order(operations, request),
     )
-    async with running_platform(fast_settings(line_shown_after_s=600.0)) as platform:
+    async with running_platform(fast_settings(queue_shown_after_s=600.0)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}], waitlist=None)
         other = await platform.open_event()
         queries = platform.service.foundation.ports.queries
@@ -92,7 +92,7 @@ async def test_new_request_does_not_overtake_those_just_dequeued():
 
 async def test_a_refused_order_is_freed_without_the_garbage_collector():
     """Thousands of reference cycles would cause long collection pauses."""
-    async with running_platform(fast_settings(line_shown_after_s=600.0)) as platform:
+    async with running_platform(fast_settings(queue_shown_after_s=600.0)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
         await post_order(platform, event, "Ada")
         gc.collect()

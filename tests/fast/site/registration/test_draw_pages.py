@@ -159,7 +159,7 @@ async def test_each_entrant_sees_their_own_draw_position(payment):
 
 async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
     """The position in the request queue could be mistaken for the chance of winning."""
-    async with running_platform(fast_settings(line_shown_after_s=0.01)) as platform:
+    async with running_platform(fast_settings(queue_shown_after_s=0.01)) as platform:
         event = await open_draw(platform)
         form = Outline(await fetch_html(platform, f"/e/{event}?seats=1&step=details")).hidden
         await platform.stop_processing()

@@ -18,7 +18,7 @@ from tests.support.serving import served, served_app
 from tests.support.site.ticket_form import registrations
 from veltrix.domain import limits
 
-SHOW_QUEUE_AT_ONCE = fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)
+SHOW_QUEUE_AT_ONCE = fast_settings(queue_shown_after_s=0.01, stream_coalesce_s=0.01)
 
 
 QUEUE_TEXT = "document.getElementById('line').innerText"
@@ -134,7 +134,7 @@ async def test_order_is_retried_after_429_and_503_and_registers_once(tmp_path):
         status = refusals.pop()
         return await JSONResponse({"status": status}, status, {"retry-after": "1"})(scope, receive, send)
 
-    async with running_platform(fast_settings(line_shown_after_s=60)) as platform, served_app(app) as url:
+    async with running_platform(fast_settings(queue_shown_after_s=60)) as platform, served_app(app) as url:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}])
         with browser(tmp_path) as tab:
             await tab.emulate(width=320, dark=False, language="en")
