@@ -30,9 +30,11 @@ ALLOWED_KEYS: Final = frozenset(
 
 # A full-width @ counts as @ (addresses.py).
 _EMAIL = re.compile(r"[^\s@\uff20<>\"'(),:;]{1,64}[@\uff20][^\s@\uff20<>\"'(),:;]{1,255}")
-# Secrets by prefix (see domain/credentials.py): registration links (r1), receipts (d1), previews (p1),
-# invitations (i1), ticket codes (T1) and API keys (vk_).
-_CREDENTIAL = re.compile(r"\b(?:[rdpi]1[a-z2-7]{20,}|T1[A-Z2-7]{16,}|vk_[A-Za-z0-9]+_[A-Za-z0-9_-]{8,})")
+# The signed tokens of domain/credentials.py: a letter, "1" and Base32. API keys begin with "vk_".
+# A trace id, which has 32 hexadecimal digits, can begin like a token and is kept.
+_CREDENTIAL = re.compile(
+    r"\b(?:(?![0-9a-f]{32}\b)[a-z]1[a-z2-7]{16,}|T1[A-Z2-7]{16,}|vk_[A-Za-z0-9]+_[A-Za-z0-9_-]{8,})"
+)
 
 
 def mask_text(text: str) -> str:

@@ -14,6 +14,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from veltrix.domain import credentials
 from veltrix.observability import logging as logs
 from veltrix.observability.masking import MASK, is_masked_key, mask, mask_text
 
@@ -119,6 +120,13 @@ async def test_bound_fields_apply_only_to_the_task_and_its_children(stream):
     logged = [(line["message"], line.get("trace_id")) for line in lines(stream)]
     assert sorted(logged[:-1]) == [("inner", "a"), ("inner", "b"), ("request", "a"), ("request", "b")]
     assert logged[-1] == ("outside", None)
+
+
+@pytest.mark.parametrize("name", [name for name in vars(credentials) if name.endswith("_PREFIX")])
+def test_every_kind_of_signed_token_is_masked(name):
+    prefix = getattr(credentials, name)
+    token = prefix + ("A" if prefix.isupper() else "a") * 16
+    assert mask_text(f"cannot open /x/{token}?lang=en") == f"cannot open /x/{MASK}?lang=en"
 
 
 def test_personal_data_is_masked_by_key_and_by_pattern(stream):
