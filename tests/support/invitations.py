@@ -47,7 +47,7 @@ class InvitingOrganizer(MessageHarness):
         return response.json()["id"]
 
     async def invite(self, addresses: str = ADA, **body: Any) -> str:
-        """Invite people, wait for the mails, and return the link of the last invitation."""
+        """Invite people, wait for the mails, and return the secret token in the last invitation's link."""
         await self.wait_for_job(await self.start_inviting(addresses, **body))
         return (await self.list_invitations())["items"][0]["url"].rpartition("/")[2]
 
@@ -68,8 +68,10 @@ class InvitingOrganizer(MessageHarness):
 
     async def wait_for_delivery(self) -> None:
         async def is_idle() -> bool:
-            actions = (await self.platform.notification_settings.counts())["orders"]  # admin actions
-            if (await self.platform.notices.progress()).seq < actions:
+            # The notification service first turns requests to send ("orders") into queued mails (notices).
+            # `seq` is the number of the last request that it has handled.
+            request_count = (await self.platform.notification_settings.counts())["orders"]
+            if (await self.platform.notices.progress()).seq < request_count:
                 return False
             return not await self.platform.notices.search(
                 NoticeFilter(statuses=OPEN, kind="event_invitation"), before=None, limit=1
@@ -98,6 +100,7 @@ class InvitingOrganizer(MessageHarness):
         mails = [
             parse_mail(mail.content) for mail in self.mailbox.sent.values() if mail.recipient.startswith(to)
         ]
+        # A link is /i/<token>, and invitation tokens begin with "i1".
         return [mail for mail in mails if re.search("/i/i1", mail.text)]
 
 

@@ -29,12 +29,13 @@ from veltrix.web.signatures import Query
 class BlankForm(msgspec.Struct):
     """An uploaded form."""
 
-    blank_form: str
+    blank_form: str  # the download path
 
 
 class BlankForms:
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self._ports = ports
+        # Each record holds (file name, content).
         self._files = RecordStore(ports.documents, signer, ports.entropy, "blank_form", tuple[str, bytes])
 
     @Operation(
@@ -54,8 +55,9 @@ class BlankForms:
     )
     async def upload(self, request: HttpRequest, organizer: str, query: Query) -> BlankForm:
         content = await request.file(limits.BLANK_FORM_MAX_BYTES)
-        # The form is public, so its token needs no secret seed. A token ends with the file's extension.
-        token = upload_token(b"", query.get("name", ""), content) or ""
+        # The token is "upload_<content hash>/<name>.<extension>", with the extension detected from the
+        # content. The form is public, so the hash needs no secret seed.
+        token = upload_token(seed=b"", name=query.get("name", ""), content=content) or ""
         if not token.endswith(".pdf"):
             raise invalid_body(FieldFault("", "no_pdf"))
         form_id = blake2b(token.encode(), digest_size=16).hexdigest()
@@ -85,6 +87,7 @@ class BlankForms:
 
         A form is in use until the last event that refers to it ends. Raises `Problem` if all are in use.
         """
+        # Read one record at a time, because each contains a whole PDF.
         form_ids = [record.id async for page in self._files.pages(organizer, size=1) for record in page]
         if len(form_ids) < limits.BLANK_FORMS_MAX:
             return
@@ -95,6 +98,7 @@ class BlankForms:
             needed_until_ms |= Counter(
                 {question.blank_form: spec.ends_ms() for question in spec.form.questions}
             )
+        # `form_ids` lists the newest first, so reversing it selects the earliest upload in a tie.
         oldest = min(reversed(form_ids), key=lambda form: needed_until_ms[_path(organizer, form)])
         if needed_until_ms[_path(organizer, oldest)] > now_ms:
             raise invalid_body(FieldFault("", "many_blank_forms", {"most": limits.BLANK_FORMS_MAX}))

@@ -13,6 +13,7 @@ class InvitationQuota:
     def __init__(self, ports: Ports, signer: Signer, settings: LiveSettings) -> None:
         self._clock = ports.clock
         self._settings = settings
+        # Each record counts one day's mails. Its id is the time at which that day ends.
         self._records = RecordStore(ports.documents, signer, ports.entropy, "invitation-quota", int)
 
     def next_day_ms(self) -> int:
@@ -36,6 +37,7 @@ class InvitationQuota:
             return (used or 0) + granted(used) if granted(used) else None
 
         now_ms = self._clock.now_ms()
-        return granted(
-            await self._records.update(organizer, str(end_ms), updated_usage, now_ms, expires_ms=end_ms)
+        used_before = await self._records.update(
+            organizer, str(end_ms), updated_usage, now_ms, expires_ms=end_ms
         )
+        return granted(used_before)

@@ -78,15 +78,14 @@ class FactFollower:
                     apply(fact)
 
     def check_position(self, head: PartitionHead) -> None:
-        """Compare a partition with its position in the ledger, polled now and then.
+        """Detect the loss of a partition's newest facts, for which no later fact reveals a gap.
 
-        Facts that were published before the last poll and have not arrived are lost. Without a later fact,
-        nothing else would show the gap.
+        `head` is the partition's position in the ledger, which the caller polls. If one poll shows that fact
+        12 was published, and that fact has still not arrived at the next poll, it counts as lost.
         """
         self._gateway.record_progress(head.partition, head.next_offset)
-        self._gateway.progress[head.partition].record_rules_version(
-            head.rules_version
-        )  # orders need it during an outage
+        # The gateway must know the version of the business rules to accept orders while the ledger is down.
+        self._gateway.progress[head.partition].record_rules_version(head.rules_version)
         awaited_seq = self._awaited_seq.get(head.partition, 0)
         if awaited_seq and self._next_expected.get(head.partition, 0) <= awaited_seq:
             self._report_loss(head.partition)

@@ -2,7 +2,7 @@
 resource-limited process, because the files are untrusted.
 
 It finds the header row, maps columns to fields and converts rows to registration request bodies. Input and
-output are the messages of `reader_protocol.py`.
+output are the messages of `reader_protocol.py`. Entry points are also passed a `folder`, which is unused.
 """
 
 from __future__ import annotations
@@ -46,6 +46,7 @@ from veltrix.spreadsheets.workbook_reader import is_workbook, read_workbook, unz
 
 _encoder = msgspec.json.Encoder()
 _SAMPLE_ROWS: Final = 20
+# With `Guess.NONE`, these fields are detected only in the export of a known ticket shop.
 _GUESSED_FIELDS: Final = frozenset({"status", "cancelled", "paid", "price", "quantity", "guests", "order"})
 _SAMPLES_PER_COLUMN: Final = 3
 _SAMPLE_CHARS: Final = 80
@@ -64,7 +65,10 @@ def read_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
 
 
 def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Read a `ReadOptions` and the file after it; write a `FileOverview`."""
+    """Read a `ReadOptions` and the file after it; write a `FileOverview`.
+
+    The overview describes each column, so that the organizer can correct the mapping before importing.
+    """
     options = msgspec.json.decode(source.readline(), type=ReadOptions)
     overview = FileOverview(FileReport())
     try:
@@ -79,7 +83,8 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
         width = min(max(map(len, [rows[header_index], *data_rows])), limits.SPREADSHEET_COLUMNS_MAX)
         heading = [*rows[header_index], *[""] * width][:width]
         fields = guess_fields(matcher, heading, data_rows[: limits.IMPORT_GUESS_ROWS])
-        layout, options.guess = recognize_layout(heading), Guess.CELLS
+        layout = recognize_layout(heading)  # which ticket shop's export this is, if any
+        options.guess = Guess.CELLS  # detect columns by their contents as well as their headings
         overview.file.product = layout.name
         tickets = TicketNames(options, layout)
         for index, field in enumerate(fields):
@@ -88,6 +93,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
                 column.ambiguous_dates = is_ambiguous(
                     (row[index] for row in data_rows if index < len(row)), _default_date_order(overview.file)
                 )
+                # "categories" are ticket types. The organizer may yet assign any field to an unmapped column.
                 if field in (None, "categories"):
                     column.unknown_tickets = _unknown_tickets(tickets, data_rows, fields, index)
                 if field in (None, "status", "cancelled", "paid"):

@@ -50,7 +50,12 @@ PAYLOAD = dummy_payload("cmd_" + "0" * 32)
 
 
 def published_order(entries, signature=SIGNATURE, seats=3, requests=None, erased=0):
-    """Compute the drawn order from the published files. By default, each entry asks for one seat."""
+    """Compute the order of the entries as an outside verifier would, from the published list.
+
+    The list begins with the numbers of entries that were withdrawn, cancelled, erased and changed before
+    closing, the seats in the draw, and the seats taken outside it. Each entry follows with its number of
+    seats, which is taken from `requests` and defaults to one.
+    """
     lines = sorted(f"{protocol.entry_id(entry)} {(requests or {}).get(entry, 1)}\n" for entry in entries)
     return expected_order(
         entries, f"removed 0,0,{erased},0\nseats {seats}\noutside 0\n{''.join(lines)}", SECRET, signature
@@ -79,9 +84,10 @@ def test_entries_are_seated_then_waitlisted_in_the_published_order(monkeypatch):
     )
     assert [result.status for result in results] == ["confirmed"] * 3 + ["waitlisted"] * 7
     event = draw.partition.event(draw.event)
-    assert event.draw_phase(0) == DrawPhase.DONE
+    assert event.draw_phase(now_ms=0) == DrawPhase.DONE
     assert event.draw.entries == 10
     assert event.draw.last_seated_place == 3
+    # When a winner cancels, the second fact promotes the first entry on the waitlist.
     assert draw.submit(commands.Cancel(order[0])).facts[1].registration.id == order[3]
 
 

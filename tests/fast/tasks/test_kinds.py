@@ -36,6 +36,7 @@ NOT_MAILED = {"mail_not_set_up", "mail_failing", "mail_deferred"}
 async def test_a_task_is_listed_and_notified_once_and_ends_with_its_cause(kind):
     """Two processes review the tasks, and one of them dies between the webhook and the mail."""
     async with running_organization() as organization:
+        # `add_actions` queues the webhook, so only a task that is notified causes the crash.
         crashes = crash_once(organization.platform.notification_settings, "add_actions", after=True)
         assert not await tasks_of_kind(organization, kind)
         cause = getattr(causes, kind)(organization)
@@ -44,14 +45,14 @@ async def test_a_task_is_listed_and_notified_once_and_ends_with_its_cause(kind):
         for _ in range(3):
             await advance_to_task_review()
         webhooks = await webhook_tasks(organization)
-        texts = [text for _, text in await mails(organization)]
+        mail_texts = [text for _, text in await mails(organization)]
 
         (task,) = await tasks_of_kind(organization, kind)
-        assert [sent.kind for sent in webhooks].count(kind) == len(crashes) == (kind not in NEVER_NOTIFIED)
+        expected_webhooks = 0 if kind in NEVER_NOTIFIED else 1
+        expected_mails = 0 if kind in NEVER_NOTIFIED | NOT_MAILED else 1
+        assert [sent.kind for sent in webhooks].count(kind) == len(crashes) == expected_webhooks
         sentence = next((sent.text for sent in webhooks if sent.kind == kind), task["text"])
-        assert sum(" ".join(sentence.split()) in text for text in texts) == (
-            kind not in NEVER_NOTIFIED | NOT_MAILED
-        )
+        assert sum(" ".join(sentence.split()) in text for text in mail_texts) == expected_mails
         assert task["text"] in unescape(
             await organization.owner.open(f"/console/events/{task['event'] or organization.event}")
         )

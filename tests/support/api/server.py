@@ -28,6 +28,7 @@ class Server:
     key: str
     event: str
     links: list[str]
+    """The secret tokens with which buyers access the `registrations`."""
     registrations: list[str]
     polling_tokens: list[str]
     """The tokens for polling the results of two asynchronous registrations."""
@@ -54,6 +55,7 @@ async def _add_sample_data(platform: Platform, url: str) -> Server:
         form={"version": 1, "questions": questions},
         seats_per_registration=50,
     )
+    # Three orders of two tickets fill the event, and the other five join the waitlist.
     responses = [await platform.register(event, order_body(f"P{number}", 2)) for number in range(8)]
     registration_bodies = [response.json() for response in responses]
     for body in registration_bodies[:2]:
@@ -62,7 +64,8 @@ async def _add_sample_data(platform: Platform, url: str) -> Server:
     created = await platform.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/hooks"})
     endpoint = created.json()["endpoint"]
     endpoint_id = endpoint["id"]
-    webhook_notice_id = notice_id(0, 1, endpoint_id, WEBHOOK)
+    # Queue a webhook delivery (a notice) by hand, because no notification service runs.
+    webhook_notice_id = notice_id(partition=0, seq=1, recipient=endpoint_id, channel=WEBHOOK)
     now_ms = platform.clock.now_ms()
     notice = Notice(
         webhook_notice_id,
@@ -98,7 +101,7 @@ class _ServerThread(threading.Thread):
     """A thread that runs the server in its own event loop."""
 
     def __init__(self) -> None:
-        super().__init__(name="house", daemon=True)
+        super().__init__(name="house", daemon=True)  # the name is arbitrary
         self.ready = threading.Event()
         self.server: Server | None = None
         self._uvicorn: uvicorn.Server | None = None

@@ -1,7 +1,11 @@
 """Runs the test cases (cells) of the combinatorial sales tests concurrently in virtual time.
 
-Each cell has its own event. It starts one way to get tickets, applies an interlude (a change to the event),
-finishes the purchase, and compares the result with the prediction of `model.py`.
+Each cell has its own event. A buyer begins one way to get tickets, such as joining the waitlist. Then an
+interlude happens, such as the cancellation of one of the event's days. The buyer finishes the purchase, and
+the result is compared with the prediction of `model.py`.
+
+All cells share one clock, so a cell waits by yielding the time at which it wants to continue.
+`expect(description, actual, expected)` raises `ModelMismatchError` if the two values differ.
 """
 
 import asyncio
@@ -65,8 +69,10 @@ async def _play_all(transport: Transport, cells: Sequence[Cell]) -> list[str]:
 
 async def _play(shop: Shop) -> Timeline:
     cell = shop.cell
+    # `differences_of` returns the known exceptions to the usual rules for this way to get tickets.
     model = Model(cell, differences_of(cell.way))
     script = SCRIPTS[cell.way](shop)
+    # An excluded cell is an unsupported combination: the platform must refuse its set-up or its interlude.
     try:
         await shop.set_up()
         if model.is_excluded:
@@ -82,7 +88,7 @@ async def _play(shop: Shop) -> Timeline:
     yield cell.interlude.until
     await shop.play_interlude()
     yield cell.interlude.until + PAUSE
-    outcome = model.outcome()
+    outcome = model.outcome()  # None if the purchase must be refused
     earlier_mail_count = len(await shop.mails())
     orders_before = [] if outcome else await shop.orders()
     try:
@@ -111,7 +117,7 @@ async def _use_tickets(shop: Shop, orders: list[Json], mails: list[Mail], outcom
         await checks.check_order(shop, order, outcome)
     mails = [mail for mail in mails if "billing documents" not in mail.text]
     checks.check_mailed_amounts(orders, mails)
-    arrival = checks.check_mailed_times(shop, outcome, mails)
+    next_start = checks.check_mailed_times(shop, outcome, mails)
     for order in orders:
         if checks.amount("due", order) > 0:
             await shop.record_payment(order)
@@ -124,11 +130,12 @@ async def _use_tickets(shop: Shop, orders: list[Json], mails: list[Mail], outcom
         await checks.check_invoice(shop, orders, was_requested=was_requested)
     order = (await shop.get(buyer_path, public=True))["registration"]
     expect("the status after paying", order["status"], "confirmed")
+    # Return a ticket only if another one remains, the event is still ahead, and no day was cancelled.
     if len(outcome.tickets) > 1 and interlude.until == BEFORE_EVENT and not interlude.cancels_day:
         await checks.check_return(shop, buyer_path, order, outcome)
     code = [item["ticket"] for item in checks.active_items_of(order) if "ticket" in item][-1]
-    if arrival:
-        yield arrival
+    if next_start:
+        yield next_start
         expect("admitted at the mailed time", await checks.door_admits(shop, code), True)
     if LAST_DAY in shop.sale.days:
         yield DAYS[LAST_DAY]

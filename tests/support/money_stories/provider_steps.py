@@ -1,9 +1,13 @@
 """Steps of the random payment scenarios that happen at the payment provider: an empty balance, dashboard
 refunds, disputes, fees and payouts.
 
-`player.world.provider` is a test double of Stripe or Mollie. `choose` makes random choices, and `skip_unless`
-skips a step that is impossible in the current state. Clearing `parking_payer` disables the step
-`cancel_parking`, which needs a payment that is still intact.
+The `player` runs a scenario, and `player.world.provider` is a test double of Stripe or Mollie.
+`world.card_payers` maps the provider's checkout sessions to the people who paid them. `choose` picks a random
+option and records its `label` for replays. `skip_unless` skips a step that is impossible in the current
+state. A step may return the violations that it finds.
+
+Another step, `cancel_parking`, checks that a parking add-on is refunded to the person who paid for it
+(`parking_payer`). A dashboard refund or a dispute invalidates that check, so these steps clear the field.
 """
 
 from tests.payment_doubles.stripe import StripeDouble
@@ -32,25 +36,24 @@ async def refund_in_dashboard(player: Player, choose: Chooser):
     """
     world = player.world
     skip_unless(world.provider.has_balance or isinstance(world.provider, StripeDouble))
-    session, payer = choose(world.card_payers.items(), lambda card: card[1])
+    session, payer = choose(world.card_payers.items(), label=lambda session_and_payer: session_and_payer[1])
     purchase = payer.purchase
     payment = world.provider.payments[session]
     skip_unless(world.refunded_for(purchase) == world.refunded_to_card(*purchase.people))
     skip_unless(not world.charged_back(payment))
+    # The amount paid minus the amount refunded, both in cents.
     left_minor = world.provider.minor(payment) - world.provider.minor(payment, payment.refunded)
     amount_minor = left_minor // choose([1, 2, 4])
     skip_unless(amount_minor)
     player.narrate(f"The organizer refunds {euros(amount_minor)} to {payer} in the dashboard.")
     world.provider.refund_in_dashboard(session, amount_minor)
     purchase.parking_payer = None
-    due_minor = sum(registration.payable for registration in player.snapshot.registrations_of(purchase))
-    if (
-        sum(
-            registration.payable
-            for registration in (await player.refresh_snapshot()).registrations_of(purchase)
-        )
-        > due_minor
-    ):
+    due_before_minor = sum(
+        registration.payable for registration in player.snapshot.registrations_of(purchase)
+    )
+    snapshot_after = await player.refresh_snapshot()
+    due_after_minor = sum(registration.payable for registration in snapshot_after.registrations_of(purchase))
+    if due_after_minor > due_before_minor:
         return [Violation(Law.DECISIONS, "a refund in the dashboard is due again", str(payer))]
     return None
 
@@ -58,11 +61,13 @@ async def refund_in_dashboard(player: Player, choose: Chooser):
 async def dispute(player: Player, choose: Chooser):
     """Open a dispute, which charges back the whole payment even if part of it was refunded."""
     world = player.world
-    undisputed = [card for card in world.card_payers.items() if card[0] not in world.disputes]
-    session, payer = choose(undisputed, lambda card: card[1])
+    undisputed = [
+        (session, payer) for session, payer in world.card_payers.items() if session not in world.disputes
+    ]
+    session, payer = choose(undisputed, label=lambda session_and_payer: session_and_payer[1])
     payment = world.provider.payments[session]
     player.narrate(f"{payer} disputes the payment of {euros(world.provider.minor(payment))}.")
-    world.disputes[session] = len(payment.refunds)
+    world.disputes[session] = len(payment.refunds)  # to tell earlier refunds from later ones
     world.provider.dispute(session)
     payer.purchase.parking_payer = None
 
@@ -72,7 +77,7 @@ async def end_dispute(player: Player, choose: Chooser):
     world = player.world
     payments = player.world.provider.payments
     session = choose(
-        (key for key in world.disputes if world.charged_back(payments[key])), world.card_payers.get
+        (key for key in world.disputes if world.charged_back(payments[key])), label=world.card_payers.get
     )
     is_lost = payments[session].dispute_status != "lost" and choose.one_in(2)
     player.narrate(f"The organizer {'loses' if is_lost else 'wins'} {world.card_payers[session]}'s dispute.")
@@ -93,4 +98,5 @@ async def charge_account_fee(player: Player, _choose: Chooser):
 
 async def sell_in_other_shop(player: Player, _choose: Chooser):
     player.narrate("Another shop takes 12.00 on the same account.")
-    player.world.provider.record_transaction("charge", *map(player.world.provider.units, (1200, 30)))
+    amount, fee = map(player.world.provider.units, (1200, 30))
+    player.world.provider.record_transaction("charge", amount, fee)

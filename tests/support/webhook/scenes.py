@@ -9,19 +9,21 @@ from collections import Counter
 from functools import partial
 
 from tests.support.webhook import receiver as behaviours
-from tests.support.webhook.receiver import running_receiver as receiver_in_real_time
+from tests.support.webhook.receiver import running_receiver
 from veltrix.ports.notification.notices import NoticeStatus
 
 PEOPLE = ("Ada", "Grace", "Edith")
 
 
-fake_clock_receiver = partial(receiver_in_real_time, made_up_time=True)
+fake_clock_receiver = partial(running_receiver, made_up_time=True)
+"""Runs a receiver that accepts signatures of any age, for senders with a simulated clock."""
 
 
 class FlakyHandler:
     """Fails the first two attempts of each webhook, then accepts it.
 
-    If `takes` is true, a failed attempt also counts as processed.
+    `failure` is the request handler for those two attempts. If `takes` is true, the receiver processes them
+    although the sender sees a failure, as when a response is lost.
     """
 
     def __init__(self, failure, takes: bool) -> None:

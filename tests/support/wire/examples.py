@@ -116,17 +116,29 @@ SPEC = EventSpec(
 )
 
 ORDER, PAYMENT = "ord_" + "0d" * 16, "pay_" + "0e" * 16
+# The charges and money that move with one paid ticket to another registration.
 HANDOVER = Handover(
-    REGISTRATION,
-    (12_000,),
-    (
+    to=REGISTRATION,
+    prices_minor=(12_000,),
+    charges=(
+        # `rates` holds (VAT in basis points, weight): the whole price is taxed at 8.1%.
         TicketCharge(
             seat=1, order=ORDER, pot=Pot.PRICE, amount_minor=12_000, category="std", rates=((810, 1),)
         ),
     ),
-    (Funds(PAYMENT, Pot.PRICE, seat=1, order=ORDER, refund="", amount_minor=12_000),),
-    (ReceivedPayment(PAYMENT, ORDER, MoneySource.PROVIDER, PAYMENT, TIMESTAMP_MS, "", arrived_minor=0),),
-    (Buyer(ORDER, "reg_" + "0c" * 16, holder=1),),
+    funds=(Funds(PAYMENT, Pot.PRICE, seat=1, order=ORDER, refund="", amount_minor=12_000),),
+    payments=(
+        ReceivedPayment(
+            PAYMENT,
+            payer=ORDER,
+            source=MoneySource.PROVIDER,
+            reference=PAYMENT,
+            at_ms=TIMESTAMP_MS,
+            day="",
+            arrived_minor=0,
+        ),
+    ),
+    buyers=(Buyer(ORDER, "reg_" + "0c" * 16, holder=1),),
 )
 BODIES: dict[str, Command] = {
     "create_event": commands.CreateEvent(SPEC, "key_" + "0b" * 16),
@@ -167,7 +179,7 @@ BODIES: dict[str, Command] = {
     "verify_entry": commands.VerifyEntry(REGISTRATION, ANN, "3b" * 16),
     "close_draw": commands.CloseDraw(),
     "fix_round": commands.FixRound(35_732_211),
-    "change_spots": commands.ChangeSeats(REGISTRATION, (1,), ("Stalls/C/1",)),
+    "change_spots": commands.ChangeSeats(REGISTRATION, seats=(1,), spots=("Stalls/C/1",)),
     "confirm_publication": commands.ConfirmPublication(),
     "give_up_beacon": commands.GiveUpBeacon(),
     "reveal_draw": commands.RevealDraw("5e" * 32, "51" * 48),

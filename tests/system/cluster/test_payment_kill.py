@@ -36,7 +36,8 @@ class ClusterBuyer(Buyer):
     """A buyer on a cluster whose processes are killed and replaced."""
 
     def __init__(self, cluster, double, key) -> None:
-        super().__init__(self, double, key)
+        # `Buyer` expects a single server process. This object stands in for it by providing `public`.
+        super().__init__(platform=self, double=double, key=key)
         self.cluster = cluster
         self.settings = {"VELTRIX_PAYMENTS_STRIPE_URL": double.url}
         self.kind_to_kill = ""
@@ -106,8 +107,9 @@ async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
     event = (await buyer.request("POST", "/v1/events", EVENT | {"payment": {"online": {}}}))["id"]
     await buyer.request("POST", f"/v1/events/{event}/open")
     supervising = asyncio.create_task(buyer.supervise())
-    for number, (buyer.kind_to_kill, request, step) in enumerate(KILL_POINTS, start=1):
-        double.notices.clear()
+    for number, (process_kind, request, step) in enumerate(KILL_POINTS, start=1):
+        buyer.kind_to_kill = process_kind
+        double.notices.clear()  # the previous purchase's webhooks
         buyer.kill_server_at(request, step, later_s=0.0)
         payment = await buyer.buy(event, number)
         async with asyncio.timeout(START_TIMEOUT_S):

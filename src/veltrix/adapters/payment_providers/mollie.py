@@ -3,7 +3,7 @@
 The private structs mirror Mollie's JSON, and are converted to the port's types. There, a payout is Mollie's
 settlement, a movement is a change of the balance, a notice is a webhook, and a refund's `order` is our refund
 request. `account.secret` is the API key; `account.books_secret` is the organization's access token, which
-settlements and balances require. Amounts named `_to_minor` are in the currency's smallest unit.
+settlements and balances require. Amounts named `*_minor` are in the currency's smallest unit.
 """
 
 from __future__ import annotations

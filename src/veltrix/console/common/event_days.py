@@ -31,8 +31,8 @@ def day_entry(starts: datetime, ends: datetime) -> dict[str, str]:
 def split_into_days(starts_at: str, ends_at: str) -> list[dict[str, str]]:
     """Split a multi-day event into days; return an empty list for a single day or night.
 
-    Each day uses the event's start and end time. Unless the end time is later in the day than the start time,
-    the times in between default to 9:00 and 18:00.
+    Friday 10:00 to Sunday 16:00 gives three days from 10:00 to 16:00. If the times of day form no such range,
+    9:00 and 18:00 fill the gaps: Friday 15:00 to Sunday 12:00 gives 15:00-18:00, 9:00-18:00 and 9:00-12:00.
     """
     start, end = parse_local_time(starts_at), parse_local_time(ends_at)
     if start is None or end is None or end <= start or is_overnight(start, end):
@@ -46,6 +46,8 @@ def split_into_days(starts_at: str, ends_at: str) -> list[dict[str, str]]:
     days = [(datetime.combine(day, opens), datetime.combine(day, closes)) for day in dates]
     # Keep the event's own start and end. If that would leave the first or last day empty, extend it to
     # midnight.
-    days[0] = start, days[0][1] if start < days[0][1] else datetime.combine(dates[1], time())
-    days[-1] = days[-1][0] if days[-1][0] < end else datetime.combine(dates[-1], time()), end
+    _, first_day_end = days[0]
+    last_day_start, _ = days[-1]
+    days[0] = (start, first_day_end if start < first_day_end else datetime.combine(dates[1], time.min))
+    days[-1] = (last_day_start if last_day_start < end else datetime.combine(dates[-1], time.min), end)
     return [day_entry(*day) for day in days]

@@ -43,7 +43,9 @@ class QueueChart(NamedTuple):
     """The path of the queue after the best suggested change, which `legend` names."""
     legend: str
     counts: list[int]
+    """The numbers of waiting people on the vertical axis, largest first."""
     times: list[str]
+    """The labels of the horizontal axis."""
     description: str
 
 
@@ -58,6 +60,7 @@ class PlanView(NamedTuple):
     """The title and the effect of each suggested change."""
     chart: QueueChart | None
     draw: str
+    """The effect of selling the tickets by lottery; empty unless that is suggested."""
 
 
 class PredictionPresenter:
@@ -69,21 +72,26 @@ class PredictionPresenter:
 
     def view(self, prediction: PredictionOut, plan: PlanOut) -> PlanView:
         trouble = prediction.trouble
-        verdict = prediction.verdict
-        seats = plan.seats
         headline, detail = (
-            self._describe_trouble(trouble, verdict) if trouble else self._describe_success(prediction, seats)
+            self._describe_trouble(trouble, prediction.verdict)
+            if trouble
+            else self._describe_success(prediction, plan.seats)
         )
         if plan.draw is DrawState.PENDING:
-            is_full = plan.people > limits.DRAW_ENTRIES_MAX
-            full = self._words["draw"]["full"].format(count=limits.DRAW_ENTRIES_MAX) if is_full else ""
-            detail = f"{detail if trouble else ''} {self._words['draw']['pending']} {full}".strip()
+            exceeds_limit = plan.people > limits.DRAW_ENTRIES_MAX
+            limit_warning = (
+                self._words["draw"]["full"].format(count=limits.DRAW_ENTRIES_MAX) if exceeds_limit else ""
+            )
+            detail = f"{detail if trouble else ''} {self._words['draw']['pending']} {limit_warning}".strip()
         return PlanView(
             headline,
             detail,
-            list(self._rows(prediction, seats)),
+            list(self._rows(prediction, plan.seats)),
             self._failure(prediction.failure),
-            [(self._title(change), self._effect(change, verdict)) for change in prediction.changes],
+            [
+                (self._title(change), self._effect(change, prediction.verdict))
+                for change in prediction.changes
+            ],
             self._chart(prediction),
             self._draw_effect(prediction),
         )
@@ -111,11 +119,11 @@ class PredictionPresenter:
             headline += " " + words["turned_away"].format(count=prediction.turned_away)
         if not seats:
             return headline, words["no_seats"]
-        return headline, words["sold_out"].format(time=self.span(sold_out)) if sold_out else words[
-            "seats_left"
-        ]
+        detail = words["sold_out"].format(time=self.span(sold_out)) if sold_out else words["seats_left"]
+        return headline, detail
 
     def _describe_trouble(self, trouble: PlanTrouble, verdict: Verdict) -> tuple[str, str]:
+        """Describe an overload: the share of buyers affected, and how many the server could handle."""
         # Round to whole percent, at least 1. `format_percent` takes basis points.
         share = format_percent(max(1, round(trouble.share * 100)) * 100, self._fmt.language)
         low, high = (self._format_rounded(people) for people in (trouble.people.low, trouble.people.high))
@@ -125,8 +133,9 @@ class PredictionPresenter:
         return headline, self._words["trouble"][trouble.kind].format(low=low, high=high)
 
     def _format_rounded(self, count: float) -> str:
-        """Format a count with two significant digits."""
-        return self._fmt.count(round(round(count), 2 - len(str(round(count)))))
+        """Format a count with two significant digits: 12,345 becomes 12,000."""
+        whole = round(count)
+        return self._fmt.count(round(whole, ndigits=2 - len(str(whole))))
 
     def _rows(self, prediction: PredictionOut, seats: int) -> Iterator[tuple[str, str]]:
         labels = self._words["rows"]

@@ -42,18 +42,20 @@ class Course(NamedTuple):
 
 
 def current_refund_terms(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...]:
-    """Return the refund terms for a purchase made now, earliest first, with deadlines moved up by
-    `lead_ms`.
+    """Return the refund terms for a purchase made now, earliest first.
+
+    Deadlines count back from the event's start, and `lead_ms` makes them earlier. For example, the second
+    date of a weekly course has a lead of one week, so that its deadlines count from the course's start.
     """
     if not spec.returning or not spec.refund_steps:
         return ()
     starts_ms = spec.starts_ms()
-    ends_ms = spec.cancellation_deadline_ms()
+    cancel_until_ms = spec.cancellation_deadline_ms()
     promised: list[PromisedRefund] = []
     for step in spec.refund_steps:
         until_ms = starts_ms - step.hours * _HOUR_MS
-        if ends_ms is not None and until_ms >= ends_ms:
-            promised.append(PromisedRefund(ends_ms, step.percent))
+        if cancel_until_ms is not None and until_ms >= cancel_until_ms:
+            promised.append(PromisedRefund(cancel_until_ms, step.percent))
             break
         promised.append(PromisedRefund(until_ms, step.percent))
     return tuple(PromisedRefund(step.until_ms - lead_ms, step.percent) for step in promised)
@@ -69,10 +71,10 @@ def course_returns_ms(first: EventSpec) -> int:
     """Return the cancellation deadline of a course with this first occurrence, or 0 if it cannot be
     cancelled.
     """
-    ends_ms = first.cancellation_deadline_ms()
+    cancel_until_ms = first.cancellation_deadline_ms()
     if not first.returning:
         return 0
-    return first.starts_ms() if ends_ms is None else min(ends_ms, first.starts_ms())
+    return first.starts_ms() if cancel_until_ms is None else min(cancel_until_ms, first.starts_ms())
 
 
 def cap_refund_deadlines(promised: Sequence[PromisedRefund], last_ms: int) -> tuple[PromisedRefund, ...]:
@@ -94,7 +96,7 @@ def best_refund_terms(spec: EventSpec, registration: Registration) -> tuple[Prom
 
 
 def usable_terms(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
-    """The promised terms up to the event's end, when cancelling ends. The event may have moved earlier."""
+    """Return the best terms, capped at the event's end, which may have moved earlier since the purchase."""
     return cap_refund_deadlines(best_refund_terms(spec, registration), spec.ends_ms())
 
 
@@ -126,7 +128,7 @@ def cancellation_refund_percent(spec: EventSpec, registration: Registration, now
 
 
 def has_full_refund_offer(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
-    """Whether the purchase preceded a move of the event, and the offer of a full refund still stands."""
+    """Whether the event was changed after the purchase, and the offer of a full refund still stands."""
     offer = spec.full_refund
     return offer is not None and now_ms < offer.until_ms and bought_ms(registration) <= offer.before_ms
 

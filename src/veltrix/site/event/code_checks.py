@@ -56,6 +56,7 @@ class CodeChecks:
         if entered:
             values["code"] = entered
         check = await self._look_up(request, view, values.get("code", "").strip()[:CODE_MAX_CHARS])
+        # `RERENDER_FIELD` is "code" if the visitor pressed the button beside the code field.
         return check._replace(is_new=bool(entered) or values.get(RERENDER_FIELD) == "code")
 
     async def _look_up(self, request: HttpRequest, view: EventView, text: str) -> AccessCodeCheck:
@@ -67,6 +68,8 @@ class CodeChecks:
             code = self._code_lookup.find(request, cached_event, text)
         except Problem as problem:
             return AccessCodeCheck(fault=problem.code, blocks_form=True)
+        # `code.valid` is the period in which the code can be used. An unknown code blocks the form, but a
+        # known code outside its period does not.
         if code is None or (code.valid is not None and not code.valid.contains(self._clock.now_ms())):
             return AccessCodeCheck(fault=Refusal.ACCESS_CODE_INVALID.value, blocks_form=code is None)
         # Do not count the uses by the visitor's own previous order.

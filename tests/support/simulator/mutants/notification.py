@@ -2,8 +2,9 @@
 
 The planner turns facts (domain events) into notices (queued messages), and stores its position in the
 "inbox". The dispatcher claims notices under a lease and sends them. A mutant has a name, the invariant it
-breaks, source patches, and a pattern for the expected error (`complaint`). See `Mutant` for the other
-options.
+breaks, source patches, and a pattern for the expected error (`complaint`). A patch is (module, old text, new
+text). `faults` are the failures to inject, in whose names the relay is the mail server. `seeds` limits the
+number of runs, and a `rare` bug needs more runs than the test suite can afford.
 """
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
@@ -13,7 +14,12 @@ _PLANNER = "veltrix.notification.planner"
 _NOTICES = "veltrix.adapters.memory.notices"
 _ROWS = "veltrix.adapters.memory.notice_rows"
 _CLOCK = "veltrix.notification.shared_clock"
-_CAS = '        if at != after_seq:\n            raise Fenced(f"the inbox of partition'
+_SKIP_POSITION_CHECK = Patch(
+    _NOTICES,
+    '        if position != after_seq:\n            raise Fenced(f"the inbox of partition',
+    '        if False:\n            raise Fenced(f"the inbox of partition',
+)
+"""Lets a planner store notices even if another planner has advanced the inbox's position meanwhile."""
 
 MUTANTS = (
     Mutant(
@@ -24,8 +30,8 @@ MUTANTS = (
                 _DISPATCHER,
                 "            attempt = await message.send()\n",
                 "            await self.notices.finish(\n"
-                '                [result_without_attempt(claimed, NoticeStatus.ACCEPTED, "", self.clock.now'
-                "_ms())])\n"
+                '                [result_without_attempt(claimed, NoticeStatus.ACCEPTED, "", '
+                "self.clock.now_ms())])\n"
                 "            attempt = await message.send()\n",
             ),
         ),
@@ -33,18 +39,19 @@ MUTANTS = (
         faults=("relay_4xx",),
     ),
     Mutant(
+        # The dispatcher counts its lease from the late response to its claim, and so overruns the lease.
         "lease deadline from the answer's time",
         "who has claimed a notice stops before another one may claim it",
         (
             Patch(_DISPATCHER, "        claimed_s = self.clock.monotonic_s()\n", ""),
             Patch(
                 _DISPATCHER,
-                "        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), concurren"
-                "cy_limits)\n"
+                "        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), "
+                "concurrency_limits)\n"
                 '        if buggify("dispatcher.late_answer"):\n'
                 "            await asyncio.sleep(INJECTED_DELAY_S)\n",
-                "        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), concurren"
-                "cy_limits)\n"
+                "        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), "
+                "concurrency_limits)\n"
                 '        if buggify("dispatcher.late_answer"):\n'
                 "            await asyncio.sleep(INJECTED_DELAY_S)\n"
                 "        claimed_s = self.clock.monotonic_s()\n",
@@ -55,6 +62,7 @@ MUTANTS = (
         faults=("relay_slow",),
     ),
     Mutant(
+        # A dispatcher whose clock is ahead takes over a notice that another one is still sending.
         "leases by each machine's own clock",
         "nobody takes a notice as lost from whoever has it in hand",
         (
@@ -70,6 +78,7 @@ MUTANTS = (
         faults=("clock_offset", "relay_slow"),
     ),
     Mutant(
+        # The planner continues after missing facts, which therefore never get their notices.
         "gap in facts ignored",
         "one notice of every fact",
         (
@@ -91,13 +100,7 @@ MUTANTS = (
     Mutant(
         "inbox without compare-and-swap",
         "the inbox only moves on",
-        (
-            Patch(
-                _NOTICES,
-                '        if position != after_seq:\n            raise Fenced(f"the inbox of partition',
-                _CAS.replace("at != after_seq", "False"),
-            ),
-        ),
+        (_SKIP_POSITION_CHECK,),
         rare=True,
         complaint="the inbox went back",
     ),
@@ -105,11 +108,7 @@ MUTANTS = (
         "notices recorded twice",
         "one notice a fact, recipient and channel",
         (
-            Patch(
-                _NOTICES,
-                '        if position != after_seq:\n            raise Fenced(f"the inbox of partition',
-                _CAS.replace("at != after_seq", "False"),
-            ),
+            _SKIP_POSITION_CHECK,
             Patch(
                 _ROWS,
                 "        if notice.id in self._entries or key in self._keys:\n            return\n",
@@ -119,6 +118,7 @@ MUTANTS = (
         complaint="notices to one recipient|came again after it was over",
     ),
     Mutant(
+        # The store accepts a result from a dispatcher whose claim is no longer valid.
         "results of lost claims count",
         "a notice that is over stays over",
         (
@@ -132,6 +132,7 @@ MUTANTS = (
         complaint="a result of claim",
     ),
     Mutant(
+        # A delivery that timed out counts as successful, and so is never retried.
         "an unknown delivery taken for none",
         "a delivery whose outcome is unknown is tried again under the same id",
         (

@@ -1,7 +1,10 @@
 """Computes the oldest version of the business rules that supports a command.
 
 Operators can pin an older rules version. The command gateway uses these functions to reject commands with
-features that the active version lacks.
+features that the active version lacks. For example, a `Register` command with add-ons needs version 4.
+
+Features up to version 11 (`BASE_RULES`) are listed in this module, and later ones in the imported tables.
+`Since` gives some version numbers the name of a feature that they introduced.
 """
 
 from __future__ import annotations
@@ -40,11 +43,12 @@ _COMMAND_VERSIONS: Final[dict[type[Command], int]] = {
     CorrectTime: 3,
     **{
         kind: version
+        # `steps` has the command types that a version handles. The oldest comes last, and so wins.
         for version in sorted(LEGACY_RULES, reverse=True)
         for kind in LEGACY_RULES[version].steps
     },
 }
-"""The first rules version of each command type. Types that are missing here need the current rules."""
+"""The first rules version of each command type. Types that are missing here need at least `BASE_RULES`."""
 _FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
     Register: {
         "addons": 4, "guests": 4, "prices": 7, "invoice": 7, "booking": 7, "visit": 7, "lead_ms": 8,
@@ -72,8 +76,10 @@ _VERSION_1_QUESTION_KINDS: Final = (QuestionKind.TEXT, QuestionKind.CHOICE, Ques
 
 
 def required_rules(command: Command) -> int:
-    """Return the oldest rules version that can decide the command, allowing translation by
-    `for_old_rules`.
+    """Return the oldest rules version that can decide the command, if necessary in translated form.
+
+    Version 11 (`Since.JOURNAL`) added commands and fields for the accounting journal. `for_old_rules`
+    translates these for version 10: a refund, for example, becomes a negative payment.
     """
     version = oldest_rules_for(command)
     # Commands newer than `Since.JOURNAL` are not translated, as that would silently drop fields.
@@ -89,6 +95,7 @@ def oldest_rules_for(command: Command) -> int:
             and has_tables(command.spec)
         ):
             return version
+        # `as_read_by` drops the fields that a version does not know.
         if NEW_COMMANDS.get(type(command)) == version or as_read_by(version - 1, command) != command:
             return version
     if getattr(command, "source", None) is MoneySource.TERMINAL:
@@ -123,6 +130,7 @@ def _oldest_rules_for_event(spec: EventSpec) -> int:
 
 
 def _oldest_rules_for_other_fields(spec: EventSpec) -> int:
+    """Return the version needed by the event's fields that `SETTINGS` does not describe."""
     if spec.days or spec.join_url is not None or spec.unpaid_limit is not None:
         return 11
     if spec.takes_applications or spec.draw is not None:

@@ -1,6 +1,7 @@
-"""The rule for changing reserved seats.
+"""The business rule for moving an order's tickets to other reserved seats.
 
-The command has ticket numbers in `seats` and seat keys in `spots`.
+In stored names, a `seat` is a ticket and a `spot` is a place in the hall. For example, a command with
+`seats=(7,)` and `spots=("Stalls/C/1",)` moves ticket number 7 to that place.
 """
 
 from __future__ import annotations
@@ -24,12 +25,13 @@ def change_seats(context: Context, body: ChangeSeats) -> StepResult:
         return registration
     event = context.event
     occupancy = context.event_state.occupancy
-    # `envelope.seat` is set for a single ticket's link, which may not change seats.
+    # `envelope.seat` is set if the sender has the link to only one ticket, which does not allow this change.
     may_choose = (
         event.spec.choose_spots and context.envelope.seat is None and not has_passed(event, context.now_ms)
     )
     if context.by_registrant and not may_choose:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer changes these spots")
+    # `wanted`, `current` and `moves` map ticket numbers to spots.
     wanted = dict(zip(body.seats, body.spots, strict=False))
     current = registration.reserved_seats()
     if occupancy is None or len(wanted) != len(body.seats) or not wanted.keys() <= current.keys():
@@ -40,10 +42,11 @@ def change_seats(context: Context, body: ChangeSeats) -> StepResult:
     ):
         return refused(Refusal.SEAT_CHECKED_IN, "a ticket that was checked in keeps its spot")
     hall = occupancy.hall
-    seats = set((current | moves).values())
+    spots_after = set((current | moves).values())
     if not all(hall.offers(key, hall.seats[current[number]].pool) for number, key in moves.items()):
         return refused(Refusal.SPOT_NOT_OFFERED, "a spot is not for sale in its ticket's pool")
-    if len(seats) < len(current) or seats.difference(current.values()) & occupancy.taken:
+    # Refuse if two of these tickets would share a spot, or if a new spot belongs to another order.
+    if len(spots_after) < len(current) or spots_after.difference(current.values()) & occupancy.taken:
         return refused(Refusal.SPOT_TAKEN, "a spot has another ticket")
     if not moves:
         return accepted()
