@@ -1,4 +1,8 @@
-"""Sample calibration data (the resource cost of each kind of request) for capacity planning tests."""
+"""Invented calibration data (the resource cost of each kind of request) for capacity planning tests.
+
+A `Cost` has the CPU seconds spent by the HTTP server (`http_s`), the process that accepts or refuses orders
+(`decider_s`), the load generator (`generator_s`) and the TLS proxy (`proxy_s`).
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ COSTS = Costs(
     sold_out_page=Cost(http_s=400e-6, decider_s=0.0, generator_s=300e-6, sent_bytes=20_000),
     reload=Cost(http_s=100e-6, decider_s=0.0, generator_s=50e-6, sent_bytes=300),
     form=Cost(http_s=100e-6, decider_s=0.0, generator_s=100e-6, sent_bytes=4_000),
-    renderings=Cost(),
+    renderings=Cost(),  # caching an event's forms, once per process
     seats_poll=Cost(http_s=100e-6, decider_s=0.0, generator_s=50e-6, sent_bytes=400),
     refusal=Cost(http_s=500e-6, decider_s=100e-6, generator_s=200e-6, sent_bytes=600),
     free_order=Cost(http_s=600e-6, decider_s=300e-6, generator_s=200e-6, sent_bytes=1_000),

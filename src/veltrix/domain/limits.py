@@ -16,14 +16,14 @@ DAY_MS: Final = 24 * 3_600_000
 BODY_MAX_BYTES: Final = 64 * 1024
 IMPORT_MAX_BYTES: Final = 64 * 1024 * 1024
 IMPORT_MAX_ROWS: Final = 100_000
-IMPORT_IN_FLIGHT: Final = 256
+IMPORT_IN_FLIGHT: Final = 256  # commands of an import that await their decision at once
 IMPORT_STATUSES_MAX: Final = 40  # distinct values that the organizer can map
 IMPORT_GUESS_ROWS: Final = 200  # rows sampled to detect a column's meaning
 IMPORT_TICKET_NAMES_MAX: Final = 100  # distinct values that the organizer can map
 IMPORT_TICKET_NAME_MAX_CHARS: Final = 200
 HEADER_VALUE_MAX_CHARS: Final = 256
-PUBLIC_KEY_MIN_BITS: Final = 128
-WAIT_DEFAULT_S: Final = 10.0
+PUBLIC_KEY_MIN_BITS: Final = 128  # of an Idempotency-Key from a public client, so that it is unguessable
+WAIT_DEFAULT_S: Final = 10.0  # how long a request waits for its decision before it gets a 202
 WAIT_MAX_S: Final = 60.0
 PAGE_DEFAULT_ROWS: Final = 50
 GOOGLE_TOKEN_MAX_CHARS: Final = 1_800  # longer ones may not fit the address bar
@@ -35,22 +35,22 @@ ORGANIZERS_ON_START_PAGE: Final = 20
 PAGE_MAX_ROWS: Final = 500
 
 # -- what a process holds ------------------------------------------------------------------------
-HELD_REQUESTS_MAX: Final = 20_000
+HELD_REQUESTS_MAX: Final = 20_000  # requests that wait for their decision; further ones get a 202
 FEED_QUEUE_MAX_BATCHES: Final = 256
-STREAM_CLIENTS_MAX: Final = 20_000
+STREAM_CLIENTS_MAX: Final = 20_000  # clients of server-sent event streams
 STREAM_QUEUE_MAX: Final = 16
 STREAM_HEARTBEAT_S: Final = 15.0
-STREAM_COALESCE_S: Final = 0.2
-STREAM_FACTS_KEPT: Final = 512
+STREAM_COALESCE_S: Final = 0.2  # changes within this time are sent as one update
+STREAM_FACTS_KEPT: Final = 512  # the latest facts (state changes) that a stream keeps in memory
 STREAM_RESUME_FACTS_MAX: Final = 20_000
-RATE_PER_ADDRESS_PER_S: Final = 10_000
+RATE_PER_ADDRESS_PER_S: Final = 10_000  # requests from one IP address
 RATE_BURST_PER_ADDRESS: Final = 50_000
 RATE_ADDRESSES_MAX: Final = 100_000
 EARLIER_SCANNED: Final = 20  # a contact's earlier requests that one query scans
 CODE_GUESSES_MAX: Final = 20  # wrong access codes per IP address and event
 CODE_GUESS_S: Final = 30.0  # the wait for each further guess
 LISTEN_BACKLOG: Final = 16_384
-OPERATIONS_BACKLOG: Final = 128
+OPERATIONS_BACKLOG: Final = 128  # the listen backlog of the port for metrics and health checks
 
 # -- predicting an on-sale -----------------------------------------------------------------------
 PLAN_PEOPLE_MAX: Final = 10_000_000
@@ -60,14 +60,14 @@ PLAN_COUNT_MAX: Final = 1_000  # questions, and seats of an order
 PLAN_DURATION_MAX_S: Final = 86_400
 PLAN_STEPS: Final = 1_000  # longer sales are modelled in steps of more than a second
 PLAN_SLOW_S: Final = 300  # the longest acceptable wait, up to ticket and mail
-PLAN_PATIENCE_S: Final = 900
-PLAN_MAIL_WAIT_S: Final = 3_600
+PLAN_PATIENCE_S: Final = 900  # a buyer who waits longer counts as served too late
+PLAN_MAIL_WAIT_S: Final = 3_600  # a mail that waits longer counts as late
 PLAN_DRAW_DEMAND: Final = 3  # people per seat from which a draw is suggested
 PLAN_DRAW_SOLD_OUT_S: Final = 300  # a draw is suggested only if seats sell out this fast
 PLAN_ARRIVALS_READ: Final = 20_000
 PLAN_PEOPLE_DEFAULT: Final = 10_000
-PLAN_TASK_BYTES: Final = 512 * 2**20
-PLAN_TASK_S: Final = 20
+PLAN_TASK_BYTES: Final = 512 * 2**20  # the memory of the subprocess that computes a prediction
+PLAN_TASK_S: Final = 20  # the time limit of that subprocess
 PLAN_MEASURING_MAX_S: Final = 300
 PLAN_MEASURING_EVERY_S: Final = 900  # how often organizers can have the machine measured, if it fails
 # Nothing is measured while the platform takes more commands, or more of a core.
@@ -76,7 +76,7 @@ PLAN_RUSH_CORES: Final = 0.3
 
 # -- connections of the HTTP server --------------------------------------------------------------
 FILES_OF_PROCESS: Final = 200  # databases, mails and webhooks need files, too
-FILES_RESERVED_SHARE: Final = 0.1
+FILES_RESERVED_SHARE: Final = 0.1  # a further share of file descriptors that connections may not use
 CONNECTIONS_MAX: Final = 1_000_000
 CONNECTIONS_SHARE_ONE_ADDRESS: Final = 0.75
 CONNECTIONS_REFUSED_MAX: Final = 32  # these still get an answer, further ones are closed at once
@@ -85,18 +85,18 @@ HEADERS_MAX_BYTES: Final = 64 * 1024
 CONNECTION_IDLE_S: Final = 75.0
 PROXY_IDLE_S: Final = 630.0  # longer than proxies keep idle connections: Google's load balancer 600 s
 CONNECTION_LINGER_S: Final = 5.0  # clients that still send read their answer meanwhile
-CONNECTION_UNREAD_S: Final = 60.0
+CONNECTION_UNREAD_S: Final = 60.0  # how long a client may leave its response unread
 CONNECTION_SWEEP_S: Final = 2.0
-CONNECTIONS_QUIET_S: Final = 300.0
-SLOW_CLIENTS_REPORT_MIN: Final = 10
+CONNECTIONS_QUIET_S: Final = 300.0  # the warning about dropped connections ends after so long without one
+SLOW_CLIENTS_REPORT_MIN: Final = 10  # fewer slow clients cause no warning
 
 # -- the log -------------------------------------------------------------------------------------
 RECORD_MAX_BYTES: Final = 96 * 1024
 COMMAND_TEXT_MAX_CHARS: Final = 500  # each id, hash and reference in a command; an event's texts have others
 INDEXED_MAX_BYTES: Final = 2_704  # PostgreSQL refuses rows with more in an index
-UNDECIDED_MAX: Final = 1_000_000
-UNDECIDED_SHARE_ONE_EVENT: Final = 0.5
-UNDECIDED_SHARE_REGISTRATIONS: Final = 0.8
+UNDECIDED_MAX: Final = 1_000_000  # commands that wait in one partition; further ones are refused
+UNDECIDED_SHARE_ONE_EVENT: Final = 0.5  # the share of that backlog that one event's new orders may fill
+UNDECIDED_SHARE_REGISTRATIONS: Final = 0.8  # new orders stop here, which leaves room for other commands
 APPEND_BATCH_MAX: Final = 2_000
 READ_BATCH_MAX: Final = 400
 READ_BATCH_MAX_BYTES: Final = 4 * 1024 * 1024
@@ -115,10 +115,10 @@ BEACON_RESPONSE_MAX_BYTES: Final = 4_096
 DRAW_PROOF_MAX_BYTES: Final = 64 * 1024
 DRAW_LIST_MAX_BYTES: Final = 128 * 1024 * 1024  # the longest list, saved as UTF-16
 DRAW_LISTS_CACHED_BYTES: Final = 64 * 1024 * 1024  # 100,000 entries take 14 MB with their compressed copies
-DRAW_LIST_SHARED_S: Final = 24 * 3600
+DRAW_LIST_SHARED_S: Final = 24 * 3600  # how long proxies and browsers may cache an entry list
 
 # -- the disk ------------------------------------------------------------------------------------
-START_FREE_BYTES: Final = 1024 * 1024
+START_FREE_BYTES: Final = 1024 * 1024  # the free space that the server needs to start
 DATABASE_FREE_BYTES: Final = 64 * 1024  # SQLite's shared memory has 32 KiB for each database
 
 # -- deciding ------------------------------------------------------------------------------------

@@ -35,6 +35,7 @@ class DoorSeatIn(msgspec.Struct, forbid_unknown_fields=True):
     slot: Key | None = None
     spot: Annotated[str, Meta(min_length=1, max_length=200)] | None = None
     addons: Annotated[list[DoorAddOnIn], Meta(max_length=limits.ADDONS_PER_TICKET_MAX)] = []
+    # Whether this person takes a vacant place in the preceding group ticket of the same type.
     joins_group: bool | UnsetType = UNSET
 
 
@@ -44,6 +45,7 @@ class DoorSaleIn(msgspec.Struct, forbid_unknown_fields=True):
     scan_id: ScanId
     seats: Annotated[list[DoorSeatIn], Meta(min_length=1, max_length=limits.SEATS_PER_REGISTRATION_MAX)]
     paid_by: Literal["at_door", "terminal"] | None = None
+    # The sale is refused if it would cost more than this.
     max_total_minor: (
         Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX)] | None
     ) = None
@@ -63,8 +65,10 @@ class DoorSaleOut(msgspec.Struct):
     paid_minor: int
     paid_by: MoneySource | None
     can_undo: bool
+    # Whether a ticket got another seat than the requested one.
     other_spots: bool
     tickets: list[DoorTicket]
+    # The ticket codes; empty unless the caller may print the tickets.
     codes: list[str]
 
 

@@ -88,11 +88,12 @@ def with_planned_occurrences(series: Series, now_ms: int) -> Series:
     ]
     if not new_starts:
         return series
+    # `at` is the start according to the recurrence. The actual start differs if the series was moved.
     added = [
         Occurrence(number, at).with_start(shift_local_time(at, series.moved_by))
         for number, at in enumerate(new_starts, series.next_number)
     ]
-    # The oldest occurrences are dropped from the list; their events remain.
+    # The list has room for as many past occurrences as planned ones. Older ones drop out; their events stay.
     occurrences = sorted([*series.dates, *added], key=lambda occurrence: occurrence.at)[
         -2 * limits.SERIES_DATES_MAX :
     ]

@@ -27,6 +27,7 @@ from veltrix.domain.circuit_breakers import (
 )
 
 PAUSE_MS = round(limits.BREAKER_PAUSE_S * 1000)
+PROBE_TIMEOUT_MS = 9  # arbitrary, because each probe has its result in time
 
 
 def target_after_failures(times: int, now_ms: int = 1_000) -> Target:
@@ -49,13 +50,13 @@ def test_failed_probe_doubles_the_pause_but_in_flight_failures_do_not():
     opened = target_after_failures(limits.BREAKER_FAILURES)
     late = after_failure(opened, 1_500, "timed out")
     assert late.blocked_until_ms == opened.blocked_until_ms
-    probe = after_failure(start_probe(late, 99_000), 20_000, "timed out")
+    probe = after_failure(start_probe(late, until_ms=99_000), now_ms=20_000, reason="timed out")
     assert (probe.state, probe.blocked_until_ms) == (TargetState.OPEN, 20_000 + 2 * PAUSE_MS)
     assert probe.since_ms == 1_000, "the outage began with the first failure"
 
 
 def test_successful_probe_closes_the_breaker_and_abandoned_probe_allows_another():
-    probe = start_probe(target_after_failures(limits.BREAKER_FAILURES), 99_000)
+    probe = start_probe(target_after_failures(limits.BREAKER_FAILURES), until_ms=99_000)
     assert after_success(probe, 30_000) == Target("ep_1", since_ms=30_000)
     assert abandon_probe(probe).blocked_until_ms == 0
     assert abandon_probe(target_after_failures(limits.BREAKER_FAILURES)) == target_after_failures(
@@ -67,7 +68,7 @@ def test_failing_target_is_disabled_only_after_its_give_up_time():
     """The mail relay has no give-up time."""
     opened = target_after_failures(limits.BREAKER_FAILURES)
     later_ms = 1_000 + round(limits.ENDPOINT_GIVE_UP_S * 1000)
-    probe = start_probe(opened, later_ms + 9)
+    probe = start_probe(opened, until_ms=later_ms + PROBE_TIMEOUT_MS)
     assert after_failure(probe, later_ms, "refused", limits.ENDPOINT_GIVE_UP_S).state is TargetState.DISABLED
     assert after_failure(probe, later_ms - 1, "refused", limits.ENDPOINT_GIVE_UP_S).state is TargetState.OPEN
     assert after_failure(probe, later_ms, "refused").state is TargetState.OPEN
@@ -80,14 +81,17 @@ def test_mail_relay_is_probed_at_least_once_a_minute():
     for _ in range(20):
         now_ms = relay.blocked_until_ms
         relay = after_failure(
-            start_probe(relay, now_ms + 9), now_ms, "refused", pause_max_s=limits.RELAY_PAUSE_MAX_S
+            start_probe(relay, until_ms=now_ms + PROBE_TIMEOUT_MS),
+            now_ms,
+            "refused",
+            pause_max_s=limits.RELAY_PAUSE_MAX_S,
         )
         assert relay.blocked_until_ms - now_ms <= 60_000
     assert relay.state is TargetState.OPEN
 
 
 def test_disabled_target_stays_disabled_until_explicitly_enabled():
-    target = disable_target(replace(Target("ep_1"), version=7), 1_000, "410")
+    target = disable_target(replace(Target("ep_1"), version=7), now_ms=1_000, reason="410")  # HTTP Gone
     assert (
         after_success(target, 2_000)
         == after_failure(target, 2_000, "x")
@@ -98,7 +102,7 @@ def test_disabled_target_stays_disabled_until_explicitly_enabled():
 
 
 def test_throttling_blocks_until_the_latest_requested_time_without_counting_as_failure():
-    target = throttle_target(throttle_target(Target("relay"), 5_000), 4_000)
+    target = throttle_target(throttle_target(Target("relay"), until_ms=5_000), until_ms=4_000)
     assert (target.state, target.failures, target.blocked_until_ms) == (TargetState.CLOSED, 0, 5_000)
 
 

@@ -25,9 +25,12 @@ async def test_the_latest_records_are_read_in_bounded_pages(monkeypatch):
             )
         sizes = []
         read = platform.documents.latest
-        monkeypatch.setattr(
-            platform.documents, "latest", lambda *args: sizes.append(len(args[2])) or read(*args)
-        )
+
+        def record_page_size(organizer, kind, page_subjects):
+            sizes.append(len(page_subjects))
+            return read(organizer, kind, page_subjects)
+
+        monkeypatch.setattr(platform.documents, "latest", record_page_size)
         latest = await records.latest("acme", [*subjects, "unknown"])
     assert sorted((record.document.about, record.value) for record in latest) == [
         (subject, "new") for subject in sorted(subjects)
@@ -41,8 +44,10 @@ async def test_a_scan_yields_each_record_once(monkeypatch, count):
     monkeypatch.setattr(limits, "PAGE_MAX_ROWS", 3)
     async with running_platform() as platform:
         records = RecordStore(platform.documents, platform.signer, platform.entropy, "test", int)
-        await records.add(records.new("acme", "other", -1, 1, event="another"))
-        await records.add(*(records.new("acme", str(n), n, n // 2, event="one") for n in range(count)))
+        await records.add(records.new("acme", "other", value=-1, created_ms=1, event="another"))
+        await records.add(
+            *(records.new("acme", str(n), value=n, created_ms=n // 2, event="one") for n in range(count))
+        )
         scanned = await records.load_all("acme", event="one")
     assert [record.value for record in scanned] == list(reversed(range(count)))
 

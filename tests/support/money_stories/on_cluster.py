@@ -1,6 +1,7 @@
 """Runs random payment scenarios (stories) against a shared cluster while its processes are killed.
 
-Each story has its own organizer.
+Each story has its own organizer. This module tells the `Killer` about risky moments, such as a running job or
+a request to the payment provider, and the `Killer` decides whether to kill the process involved.
 """
 
 from __future__ import annotations
@@ -58,7 +59,8 @@ class StripeAccounts(Double):
     def answer(self, asked: ProviderRequest):
         response = self._accounts[asked.secret].answer(asked)
         if asked.method != "GET":
-            killing = self._killer.on_provider_request(asked.port)
+            # Stripe has acted. The process that sent the request may now die before it reads the response.
+            killing = self._killer.on_provider_request(client_port=asked.port)
             asyncio.run_coroutine_threadsafe(killing, self._loop).result()
         return response
 
@@ -130,7 +132,7 @@ class ClusterTransport:
     def __init__(self, shared: SharedCluster, organizer: str, api_key: str, stripe: StripeDouble) -> None:
         self._shared = shared
         self.organizer, self.api_key, self.provider = organizer, api_key, stripe
-        self._idle = Backlog((), 0)
+        self._idle = Backlog(waiting=(), done=0)  # the snapshot from when the cluster was last idle
         self._mails_read: set[str] = set()
 
     async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:

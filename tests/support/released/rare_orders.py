@@ -23,13 +23,14 @@ from veltrix.domain.money.payment_reference import payment_reference
 
 
 def invalid_options(partition: Partition) -> None:
+    """Try to create events whose second question, quantity discounts or grace period is invalid."""
     parent = Question("diet", TITLE, QuestionKind.YES_NO)
     options = (
-        {"only_if": Condition("diet", ("maybe",))},
-        {"only_if": Condition("diet", ("true",)), "scope": QuestionScope.SEAT},
+        {"only_if": Condition("diet", ("maybe",))},  # not an answer to a yes/no question
+        {"only_if": Condition("diet", ("true",)), "scope": QuestionScope.SEAT},  # the scopes differ
         {"help": text("")},
-        {"allow_later": True},
-        {"min_age": 8},
+        {"allow_later": True},  # only for file questions
+        {"min_age": 8},  # only for date questions
         {"kind": QuestionKind.NUMBER, "minimum": 2, "maximum": 1},
     )
     discounts = (
@@ -59,13 +60,21 @@ def reversed_chargebacks(partition: Partition) -> None:
     def charge_back(amount_minor: int) -> None:
         for order in orders:
             payment = sale[order].account.payments[0].id
-            sale.submit(commands.RecordDispute(order, payment, amount_minor, amount_minor, amount_minor > 0))
+            sale.submit(
+                commands.RecordDispute(
+                    order,
+                    payment,
+                    withdrawn_minor=amount_minor,
+                    offset_minor=amount_minor,
+                    is_lost=amount_minor > 0,
+                )
+            )
 
-    for amount_minor in (-1, 7000, 7000):
+    for amount_minor in (-1, 7000, 7000):  # an invalid total, the full price, and a repeated report
         charge_back(amount_minor)
     partition.now_ms = DAYS[1].starts_ms("Europe/Berlin")
     sale.submit(commands.CancelEvent())
-    charge_back(0)
+    charge_back(0)  # the total that the bank took back drops to 0, which is the reversal
 
 
 def lost_discounts(partition: Partition) -> None:

@@ -31,13 +31,17 @@ from veltrix import __version__
 from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, seeds_with
 
 pytestmark = pytest.mark.timeout(900)
-SEEDS, FULL_RUN_SEED_COUNT = (0, 1, 2, 9), 24
+SEEDS = (0, 1, 2, 9)
+"""The random stories of a normal run. A full run uses all seeds below `FULL_RUN_SEED_COUNT`."""
+FULL_RUN_SEED_COUNT = 24
 UNRECORDED_SEED = 5_000
+"""Where the search for simulator seeds starts, so that their commands are in no stored recording."""
 REPLAY_SCRIPT = """
 import pathlib, sys
 from tests.support.released.rules_replay import first_difference, read_recording
 sys.exit(next(filter(None, map(first_difference, read_recording(pathlib.Path(sys.argv[1])).logs)), 0))
 """
+# A `path` matches a step's label, "STORY: STEP #N", where N counts the repetitions of that step.
 REGRESSIONS_IN_0_8_0 = [
     ExpectedChange(
         "the sixth order without a key",

@@ -36,7 +36,14 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
 _PAGE_SIZE: Final = 100
-_ACTIONS_TO_CONFIRM: Final = ("sent", "discard", "ask", "returned", "were_sent", "were_not_sent")
+_ACTIONS_TO_CONFIRM: Final = (
+    "sent",  # a transfer file was uploaded to the bank
+    "discard",  # a transfer file will not be used
+    "ask",  # mail people a request for their bank details
+    "returned",  # the bank could not deliver one transfer of a sent file
+    "were_sent",  # unconfirmed refunds had been sent before the restore
+    "were_not_sent",
+)
 
 
 class BankRefundPages:
@@ -99,6 +106,7 @@ async def _confirmation_details(visitor: Visitor, fields: Fields) -> tuple[str, 
         return "discard_refunds", 0, money
     if chosen.unconfirmed:
         return "refunds_were_sent", 0, money
+    # A file is outdated if some of its transfers must no longer be sent.
     return "outdated_refunds_sent" if chosen.outdated else "refunds_sent", chosen.people, money
 
 

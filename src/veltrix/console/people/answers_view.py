@@ -49,7 +49,7 @@ def sort_with_extras(tickets: Sequence[SeatOut]) -> list[SeatOut]:
 def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str) -> str:
     """Format an imported amount: the sum in the event's currency if it is numeric, else the original text."""
     currency = event.categories[0].price.currency
-    parts = imported_text.split(" + ")
+    parts = imported_text.split(" + ")  # the import joins the amounts of an order's rows, as in "12 + 8"
     amounts = [
         parse_amount(part, currency, visitor.language) for part in parts if _PLAIN_AMOUNT.fullmatch(part)
     ]
@@ -67,7 +67,7 @@ def answers_of(
     Key 0 holds the order's own answers and its metadata, except the keys in `without`.
     """
     consents = {consent.key: consent for consent in order.consents or ()}
-    labels = visitor.text["columns"]["noted"]
+    labels = visitor.text["columns"]["noted"]  # the labels of well-known metadata keys
     metadata = [
         (labels.get(key, key), value) for key, value in (order.metadata or {}).items() if key not in without
     ]
@@ -103,6 +103,7 @@ def _format_answers(
     """Return (question, answer) pairs for display, with uploaded files as links.
 
     The answer to a consent question includes when the consent was given or withdrawn.
+    `position` is the ticket's position in the order, counted from 1, or 0 for the order's own answers.
     """
     questions = {question.key: question for question in event.form.questions}
     words = visitor.text["people"]

@@ -1,11 +1,9 @@
 """Converts an event to the form fields of the Tickets page. A form submits only some of them.
 
 Field names start with a row prefix: `t0.` for ticket types, `x0.` extras, `p0.` shared capacities, `d0.`
-quantity discounts, `c0.` codes and `b0.` code batches. A row's `key` identifies its object. Earlier price
-steps (early-bird prices) are nested rows, such as `t0.s0.`; a ticket type's `last` is its final price step.
-
-Within a row, `place` is the sort position, `least` the minimum of a pay-what-you-want price, `who` the access
-restriction, `part` a separately taxed part of the price, and `off` means that the sale has ended.
+quantity discounts, `c0.` codes and `b0.` code batches. A row's `key` identifies its object, and `place` is
+its sort position. Earlier price steps (early-bird prices) are nested rows, such as `t0.s0.`; a ticket type's
+`last` is its final price step.
 """
 
 from __future__ import annotations
@@ -111,12 +109,14 @@ def _ticket_type_fields(
         "title": default_text(final_step.title),
         "summary": default_text(final_step.summary),
         "price": amount_text(final_step.price.amount_minor, currency, language),
+        # The minimum of a pay-what-you-want price. `amount_text` would leave 0 blank, meaning a fixed price.
         "least": "0"
         if final_step.minimum_minor == 0
         else amount_text(final_step.minimum_minor, currency, language),
-        "admits": "" if final_step.admits == 1 else str(final_step.admits),
+        "admits": "" if final_step.admits == 1 else str(final_step.admits),  # people per ticket
         "seats": _own_limit_text(ticket_type, event),
         **({"area": area_of(event, ticket_type)} if event.hall else {}),
+        # Who may buy the ticket type; empty for everybody.
         "who": HIDDEN
         if final_step.hidden
         else NEEDS_CODE
@@ -124,16 +124,18 @@ def _ticket_type_fields(
         else "",
         "approval": _checkbox_value(final_step.needs_approval),
         "tax": percent_text(final_step.tax_percent, language),
+        # A part of the price with its own tax rate, such as food.
         "part": default_text(tax_part.title) if tax_part else "",
         "part_price": amount_text(tax_part.amount_minor, currency, language) if tax_part else "",
         "part_tax": percent_text(tax_part.tax_percent, language) if tax_part else "",
+        # The ticket's value. Any amount paid above it is a donation.
         "worth": "0"
         if final_step.worth_minor == 0
         else amount_text(final_step.worth_minor, currency, language),
         "opens": format_local_time(final_step.opens_at, zone),
         "closes": "" if has_ended else format_local_time(final_step.closes_at, zone),
         "off": _checkbox_value(has_ended),
-        "slots_only": _checkbox_value(final_step.days == []),
+        "slots_only": _checkbox_value(final_step.days == []),  # valid for time slots, but for no whole day
         **{f"day.{key}": "1" for key in final_step.days or ()},
     }
 

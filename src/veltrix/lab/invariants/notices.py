@@ -1,8 +1,11 @@
 """Checks that a test run sent each notification exactly as often as it should.
 
-A fact (a stored state change) causes one notice (a queued message) for each recipient and channel. Delayed
-notices and reminders are stored under the negative partition number `FOLLOW_UP_PARTITION_BASE - partition`. A
-process claims a notice with a lease and a fencing token (`fence`), sends it, and records the result.
+A fact (a stored state change) causes one notice (a queued message) for each recipient and channel. A process
+claims a notice with a lease and a fencing token (`fence`), sends it, and records the result.
+
+Two kinds of notice are delayed: a request to pay online, and a draw's result for an entry that was
+waitlisted. Like reminders, they are stored under the negative partition number `FOLLOW_UP_PARTITION_BASE -
+partition`. Applying that formula again gives the fact's partition.
 """
 
 from __future__ import annotations
@@ -45,13 +48,13 @@ def wrong_notice_counts(
 ) -> Iterator[str]:
     """Find facts without exactly one notice for each recipient and channel."""
     counts_by_fact: dict[FactPosition, Counter[str]] = defaultdict(Counter)
-    delayed: set[FactPosition] = set()
+    delayed_payment_requests: set[FactPosition] = set()
     for state in states:
         notice = state.notice
         partition = state.notice.partition
         if notice.is_delayed_request:
             partition = FOLLOW_UP_PARTITION_BASE - partition
-            delayed.add((partition, notice.seq))
+            delayed_payment_requests.add((partition, notice.seq))
         elif notice.is_delayed_result:
             partition = FOLLOW_UP_PARTITION_BASE - partition
         elif partition < 0:  # a reminder to pay, or from an admin action
@@ -73,7 +76,7 @@ def wrong_notice_counts(
             for count in counts.values()
             if count > 1
         )
-        if position in delayed and not delays_payment_request(fact.fact):
+        if position in delayed_payment_requests and not delays_payment_request(fact.fact):
             yield f"fact {fact.partition}-{fact.seq}: its notice was delayed, but asks for no online payment"
         if fan_out(fact.fact) is not None:
             continue  # sent to everybody in the event, so the recipients depend on timing

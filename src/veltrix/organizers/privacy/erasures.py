@@ -135,12 +135,15 @@ class _KeySearch:
         """Add a payload's key if its data mentions the person. `data` is None if the key is gone."""
         key_id, command = payload.encrypted.key_id, payload.encrypted.command
         has_usual_hash = payload.person == self._usual_hash
-        if payload.is_guest:  # release 0.1, whose hashes could collide, had no guest data
+        # A guest is the attendee of one ticket, and their key always needs attributing. Their hash cannot be
+        # shared, because release 0.1 had no guest data.
+        if payload.is_guest:
             if has_usual_hash or (data is not None and self._matches(data.email)):
                 self._under_other_hashes.setdefault(key_id, _KeyUsage(key_id, command, is_own_data=True))
             return
         if data is None or payload.person == self._separate_hash:
             return
+        # The forms after the first are those of release 0.1, which stored a@straße.de as a@strasse.de.
         is_other_person = has_usual_hash and self._email in stored_email_forms(data.email)[1:]
         self._hash_is_shared = self._hash_is_shared or is_other_person
         is_own_data = self._matches(data.email) or (has_usual_hash and not is_other_person)

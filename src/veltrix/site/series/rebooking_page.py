@@ -60,10 +60,13 @@ class RebookingSections:
     ) -> dict[str, Any] | None:
         """Return the template data for rebooking, or None if there is nothing to show.
 
-        `dates` lists the alternative occurrences (event id, start, free seats), and `due` is the amount due
-        again after rebooking. `replacement` is the start and link of the replacement if the order was already
-        rebooked. `why` explains why rebooking is impossible. `series` is the path of the series page.
+        - `dates`: the alternative occurrences, as (event id, start, free seats).
+        - `instead`: the start and link of the replacement, if the order was already rebooked.
+        - `why`: the reason why rebooking is impossible.
+        - `times` and `time`: the entry time slots to choose from, and the key of the current slot.
+        - `same_refunds`: whether the refund deadlines stay, instead of moving with the date.
         """
+        # `access.seat` is set for a link to a single ticket, which may not rebook the whole order.
         if access.seat is not None or access.cached_event.event.spec.series is None:
             return None
         if replacement := await self._replacement(request, access):
@@ -87,6 +90,7 @@ class RebookingSections:
         fmt = self._pages.formatter(request)
         entry_slots = entry_times(event.spec, access.registration)
         current_slots = {ticket.slot for ticket in access.registration.tickets()}
+        # If the tickets have time slots, the time is chosen separately, so each date shows only its day.
         format_start = partial(fmt.day, weekday=True) if current_slots != {UNSET} else fmt.when
         dates = [
             (
@@ -120,12 +124,12 @@ class RebookingSections:
         """
         registration = access.registration
         words = texts(self._pages.language(request), "pages")
-        is_visit = registration.visit is not UNSET
-        if not (registration.is_test_mode or is_visit) or not await self._rebookings.series_if_allowed(
+        uses_pass = registration.visit is not UNSET
+        if not (registration.is_test_mode or uses_pass) or not await self._rebookings.series_if_allowed(
             registration, access.cached_event.event
         ):
             return ""
-        if not is_visit:
+        if not uses_pass:
             return str(words["date_practice"])
         if not await self._bookings.holds_pass(registration):
             return str(words["date_not"])

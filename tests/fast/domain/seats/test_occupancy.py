@@ -44,6 +44,7 @@ def exhaustive_search(hall, taken, size, best_row, middle):
 @pytest.mark.parametrize("seed", range(40))
 def test_the_choice_equals_an_exhaustive_search(seed):
     random = Random(seed)
+    # Each row is a plan line such as "3: 0 1 2x _ 4". It starts with seat 0, so that it is never empty.
     rows = [
         f"{row}: 0 "
         + " ".join(
@@ -59,6 +60,8 @@ def test_the_choice_equals_an_exhaustive_search(seed):
         requested_seats = []
         target = (best_row, 0)
         if occupancy.taken and random.random() < 0.5:
+            # Requesting a taken seat makes it the target. A seat is two half seats wide, so its centre is at
+            # `2 * position + 1`, and the row's centre at the number of cells.
             requested_seats = [random.choice(sorted(occupancy.taken))]
             row, position = hall.positions[requested_seats[0]]
             target = row, 2 * position + 1 - len(hall.rows[row].cells)

@@ -36,8 +36,9 @@ async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
     check must still run.
     """
     partition = partition_with_rules()
+    # `together` defers the invoice until the whole booking is confirmed.
     invoice_request = (
-        {"invoice": InvoiceWish("A-", "en", dummy_payload("cmd_wish"), together=True)}
+        {"invoice": InvoiceWish(prefix="A-", language="en", box=dummy_payload("cmd_wish"), together=True)}
         if invoice_requested
         else {}
     )
@@ -49,5 +50,5 @@ async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
     await documents.add(
         [Document("acme", "invoice_check", check_id, b"", NOW_MS, due_ms=NOW_MS + due_s * 1000)]
     )
-    shop = SimpleNamespace(stored_documents=documents, payments=list)
+    shop = SimpleNamespace(stored_documents=documents, payments=list)  # a stub whose `payments()` is empty
     assert await Shop.is_settled(shop, NOW_MS, [order]) is is_settled

@@ -2,8 +2,7 @@
 payer.
 
 Deleting form answers or erasing an attendee re-encrypts the remaining data and destroys the old key.
-`vault_audit` counts the items that can still be decrypted, and `refund_client.owed()` lists the pending bank
-refunds. `IBAN` and `OTHER_IBAN` are two account numbers.
+`vault_audit` counts all encrypted items, not only bank details, as either still decryptable or erased.
 """
 
 from unittest.mock import AsyncMock

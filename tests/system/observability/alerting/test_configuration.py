@@ -36,6 +36,7 @@ def test_amtool_accepts_the_shipped_and_the_local_configuration(amtool: Path, tm
     local.write_text(
         alertmanager_file([{"name": "nobody"}], critical="nobody", warning="nobody"), encoding="utf-8"
     )
+    # One rule is not in `INHIBITIONS`: a critical error-budget alert mutes the warning of the same name.
     for path in (ALERTMANAGER, local):
         assert f"{len(INHIBITIONS) + 1} inhibit rules" in run_tool(amtool, "check-config", path)
 
