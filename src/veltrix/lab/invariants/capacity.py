@@ -25,6 +25,7 @@ from veltrix.domain.facts import (
     APPROVED,
     DRAWN,
     ENTRY_REFUSED,
+    LAPSED,
     LATE_PAYMENT,
     Fact,
     FactKind,
@@ -272,9 +273,9 @@ def check_seats(
 ) -> Iterator[str]:
     """Check the capacity rules for the facts of one partition, and the seat counts that clients read.
 
-    One command promotes only a limited number of parties from the waitlist. If it leaves others waiting for
-    free seats, a `ContinuePromotions` command must follow. `continued` maps each event to the offset of its
-    last such command.
+    One command promotes, or removes as lapsed, only a limited number of waitlisted parties. If it leaves
+    others waiting for free seats, a `ContinuePromotions` command must follow. `continued` maps each event to
+    the offset of its last such command.
     """
     model = CapacityModel()
     pending_counts = deque(sorted(counts, key=lambda count: count.offset))
@@ -283,15 +284,16 @@ def check_seats(
             yield from model.compare(pending_counts.popleft())
         kinds: set[FactKind] = set()
         event = ""
+        advances_waitlist = False
         for numbered in decision:
+            advances_waitlist |= numbered.fact.kind in _PROMOTION_FACTS or numbered.fact.reason == LAPSED
             kinds.add(numbered.fact.kind)
             event = numbered.fact.event
             yield from model.read(numbered)
-        promoted = bool(kinds & _PROMOTION_FACTS)
-        if event and (promoted or kinds & _SEAT_FREEING_FACTS):
+        if event and (advances_waitlist or kinds & _SEAT_FREEING_FACTS):
             where = f"after the decision at {numbered.partition}/{offset}"
             for violation in model.missed_promotions(event):
-                if not promoted:
+                if not advances_waitlist:
                     yield f"{where} {violation}"
                 elif continued is not None and continued.get(event, -1) <= offset:
                     yield f"{where} no continuation follows, and {violation}"
