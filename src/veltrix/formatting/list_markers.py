@@ -13,6 +13,7 @@ from babel.dates import get_month_names
 BULLET: Final = "bullet"
 _SUB_BULLETS: Final = dict.fromkeys("o◦○\uf06f", "circle") | dict.fromkeys("§▪■\uf0a7\uf06e", "square")
 # Word's bullets are characters of the fonts Symbol and Wingdings: private-use ones, or letters like Ø.
+# A `bullet` always marks an item. A `sign` or a `number`, such as "o", "3." or "(a)", may be ordinary text.
 _ITEM: Final = re.compile(
     r"""
     (?: (?P<bullet>[•●◦○▪■‣⁃·∙\uf021-\uf0ff]|[-*–](?=\s))
@@ -58,11 +59,11 @@ def indentation(line: str) -> int:
 def list_markers(lines: Sequence[str]) -> list[Marker | None]:
     """Return each line's list marker, or None for a line that is not a list item.
 
-    An ambiguous marker such as "3." or "o" is accepted only if a neighbouring item confirms that there is a
-    list. Each unindented line of ordinary text starts a new section. `last_markers[style][indent]` holds the
-    most recent such marker and the number of its section.
+    An ambiguous marker is accepted only if a neighbouring item confirms that there is a list. For example,
+    "2. Lunch" alone is ordinary text, but becomes an item if "3. Talks" follows.
     """
     markers: list[Marker | None] = []
+    # The most recent (marker, section number), by style and then by indentation.
     last_markers: dict[str, dict[int, tuple[Marker, int]]] = {}
     section = 0
     previous = None
@@ -71,18 +72,24 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
         indent = indentation(line)
         markers.append(marker)
         if marker is None:
+            # Ordinary text starts a new section, unless it is indented by two or more spaces.
             if line.strip() and indent < 2:
                 section = section + 1
                 previous = None
             continue
         last_by_indent = last_markers.setdefault(marker.style, {})
+        # The previous item of this level may have one more space, as " 9." has above "10.".
         sibling, sibling_section = last_by_indent.get(indent) or last_by_indent.get(indent + 1) or (None, -1)
         if marker.number is None and previous and not marker.certain:
+            # Two "+" lines confirm each other. "o", "§" and an indented "+" are sub-bullets if they follow an
+            # item, but not before a digit, as in "§ 5".
             if marker.label == previous.label == "+":
                 marker.certain = previous.certain = True
             elif marker.label in "o§" or (marker.label == "+" and indent):
                 marker.certain = previous.certain and not marker.text[0].isdigit()
         elif sibling and sibling.number is not None and marker.number == sibling.number + 1:
+            # Consecutive numbers confirm each other, but "3. May" and "4. May" are dates, and "A. Smith" and
+            # "B. Jones" are names. If only one looks like a date, the lines must be adjacent.
             date_count = _is_date(sibling) + _is_date(marker)
             is_next_line = markers[-2] is sibling
             may_be_same_list = sibling_section == section and not (_is_name(sibling) and _is_name(marker))
@@ -123,21 +130,24 @@ def _parse_marker(line: str, last_markers: dict[str, dict[int, tuple[Marker, int
     if number is None:
         if text.startswith(label) and not item["gap"]:  # a decoration such as "•••"
             return None
-        return Marker(_SUB_BULLETS.get(label, BULLET), None, label, text, pasted, pasted or not item["sign"])
+        return Marker(
+            _SUB_BULLETS.get(label, BULLET), None, label, text, pasted, certain=pasted or not item["sign"]
+        )
     if number.isdigit():
-        marker = Marker("1", int(number), f"{int(number)}.", text, pasted, "\t" in item["gap"])
+        marker = Marker("1", int(number), f"{int(number)}.", text, pasted, certain="\t" in item["gap"])
         marker.certain |= (marker.number == 1 or pasted) and not item["bracket"] and not _is_date(marker)
         return marker
     letter_style, roman_style = ("a", "i") if number.islower() else ("A", "I")
     position = ord(number[0]) - ord(letter_style) + 1
+    # "i", "v" and "x" are Roman numerals, unless they continue a lettered list, as "i" does after "h".
     is_letter = len(number) == 1 and (
         number.lower() not in _ROMAN
         or any(earlier.number == position - 1 for earlier, _ in last_markers.get(letter_style, {}).values())
     )
     if is_letter:
-        return Marker(letter_style, position, label, text, pasted, pasted)
+        return Marker(letter_style, position, label, text, pasted, certain=pasted)
     value = _ROMAN.get(number.lower())
-    return None if value is None else Marker(roman_style, value, label, text, pasted, pasted)
+    return None if value is None else Marker(roman_style, value, label, text, pasted, certain=pasted)
 
 
 def _is_date(marker: Marker) -> bool:

@@ -101,7 +101,7 @@ class AccountingExport:
         params = context.params
         progress = context.progress
         language = language_of(context.job.language)
-        # `give_way` throttles the job, so that it does not delay requests.
+        # Reading a past month also closes it. The job is throttled, so that it does not delay requests.
         books = await self._reader.read(context.organizer, params.month, context.throttle)
         if books is None:
             return 0
@@ -124,7 +124,9 @@ class AccountingExport:
             else:
                 name, content_type = f"{params.month}.xlsx", xlsx_export.XLSX
                 content = xlsx_export.chunks(workbook)
-            progress.file = await self._files.write(context.organizer, "", name, content_type, content)
+            progress.file = await self._files.write(
+                context.organizer, event="", name=name, content_type=content_type, content=content
+            )
         return None
 
     async def _archive(
@@ -137,6 +139,7 @@ class AccountingExport:
             for batches in _batches(documents):
                 await context.throttle()
                 inputs_by_batch = [await _render_inputs(batch) for batch in batches]
+                # All documents in these batches belong to the same event.
                 brandings = await self._operations.load_brandings(
                     batches[0][0].event, chain(*inputs_by_batch)
                 )
@@ -147,6 +150,7 @@ class AccountingExport:
                     )
                 )
                 for batch, render_inputs, pdfs in zip(batches, inputs_by_batch, rendered, strict=True):
+                    # A document whose texts are no longer retained gets no files.
                     retained = [document.invoice for document in batch if document.texts is not None]
                     await _add_files(archive, retained, render_inputs, pdfs)
                     context.job.done += len(batch)

@@ -3,6 +3,8 @@
 The closing records the export's inputs, so that the export is reproducible. Anything recorded later but dated
 in a closed month counts in the first month that was still open. The only exception is a provider statement
 that was missing at the closing.
+
+For example, if May is closed on 3 June, a bank transfer of 30 May that is recorded on 5 June counts in June.
 """
 
 from __future__ import annotations
@@ -40,7 +42,10 @@ class Closing(msgspec.Struct, frozen=True):
     statements: dict[str, bool] = {}
     """For each payment provider account, whether its statement was complete. Empty in release 0.8.0."""
     is_itemized: bool = False
-    """Whether the provider balance lists each cause of a difference. Release 0.9.0 showed only their sum."""
+    """Whether the export lists each cause of a difference between the provider's balance and the journal.
+
+    It is false for months closed by release 0.9.0 or earlier, so it also selects those releases' rules.
+    """
 
 
 class ClosedMonths:
@@ -70,6 +75,7 @@ class ClosedMonths:
             and row.account_id not in closing.statements
         )
         month = max([row.day[:_MONTH_CHARS], *closed_without_account])
+        # Skip the months that were closed before the row was recorded, if their closing time is known.
         while (closing := self.closings.get(month)) and 0 < closing.closed_ms < row.recorded_ms:
             if self.awaits_statement(month, row.account_id):
                 break

@@ -1,4 +1,9 @@
-"""Detects partitions that are stuck at one log record although the log and the ledger are available."""
+"""Detects a command that fails again and again, and so blocks all commands behind it.
+
+Commands are records in a log, which is split into partitions that are each processed in order. The ledger
+(the database of results) stores each partition's next offset. A partition is stuck if that offset does not
+advance although the log and the ledger are available.
+"""
 
 from __future__ import annotations
 
@@ -18,16 +23,17 @@ _log = get_logger("processing")
 
 @dataclass(slots=True)
 class _FailureState:
-    """A failing partition, which has been at `next_offset` (-1: not read yet) since `since_s`.
-
-    It counts as stuck only if it has `failed_again` since then: after a single failure, it may just have
-    moved to a process that is cut off.
-    """
+    """What is known about a partition whose processing has failed."""
 
     error: str
     next_offset: int = -1
+    """The offset at which the partition stands, or -1 until a check has read it."""
     since_s: float = 0.0
+    """When `next_offset` was read, by the monotonic clock."""
     failed_again: bool = False
+    """Whether an attempt has failed since then. If not, the record may be fine, and the partition may just
+    have moved to another process that has lost its connections.
+    """
 
 
 @dataclass(slots=True)
@@ -71,6 +77,7 @@ class StandstillWatch:
                 failing.next_offset = -1
                 continue
             offset = 0 if head is None else head.next_offset
+            # The partition has recovered if it has no records left, or has left the offset read earlier.
             if offset >= end or failing.next_offset not in (-1, offset):
                 del self._failing[partition]
                 if self.stuck.pop(partition, None) is not None:

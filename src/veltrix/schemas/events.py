@@ -104,7 +104,9 @@ class CategoryIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
     worth_minor: Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR)] | None = None
     card: CardBody | None = None
     needs_approval: bool = False
+    # The event days on which the ticket is valid. None means all, and an empty list only its time slots.
     days: Annotated[list[Key], Meta(max_length=limits.EVENT_DAYS_MAX)] | None = None
+    # People per ticket: several for a group ticket, and 0 for a donation.
     admits: Annotated[int, Meta(ge=0, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
 
 
@@ -133,7 +135,9 @@ class HoldsIn(msgspec.Struct, forbid_unknown_fields=True):
 class UnpaidLimitIn(msgspec.Struct, forbid_unknown_fields=True):
     """Limits the unpaid seats of one visitor. An order of the allowed size is always possible."""
 
+    # The share of the event's seats that orders from one IP network may leave unpaid.
     network_percent: Annotated[int, Meta(ge=1, le=100)] = limits.UNPAID_NETWORK_PERCENT
+    # The unpaid seats allowed for one e-mail address, including its `+` variants.
     mailbox_seats: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_PERSON_MAX)] = limits.UNPAID_MAILBOX_SEATS
 
 
@@ -168,7 +172,9 @@ class QuestionIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
     maximum: float | None = None
     min_age: Age | None = None
     max_age: Age | None = None
+    # Whether a required file may be uploaded after ordering.
     allow_later: bool = False
+    # The URL path of a PDF for people to fill in.
     blank_form: (
         Annotated[str, Meta(pattern=r"^/forms/[^/]+/[0-9a-f]{32}$", max_length=limits.TEXT_MAX_CHARS)] | None
     ) = None

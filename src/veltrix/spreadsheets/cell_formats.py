@@ -19,7 +19,11 @@ DisplayedCells = Mapping[tuple[int, int], str]
 """Displayed texts by zero-based row and column."""
 _LITERAL: Final = re.compile(r'"[^"]*"|\\.|\[[^\]]*\]|[_*].')
 """The parts of a number format that are not digits: quoted or escaped text, brackets and padding."""
-_PADDING_FORMAT: Final = re.compile(r"[^0#?.,%/EeGgyYmMdDhHsSaAbB;@]*(?:0[-0 ()/\x01]*){2,}|\+[0#]+")
+_PADDING_FORMAT: Final = re.compile(
+    r"[^0#?.,%/EeGgyYmMdDhHsSaAbB;@]*"  # a prefix without the format codes of numbers, dates, times or text
+    r"(?:0[-0 ()/\x01]*){2,}"  # then two or more zeros, with optional separators and literals
+    r"|\+[0#]+"  # or a plus sign and digits, as for a phone number
+)
 """A format such as `00000` or `+0`, after each literal was replaced by the character U+0001."""
 _READ_BYTES: Final = 256 * 1024
 
@@ -76,18 +80,20 @@ def _sheet_path(archive: zipfile.ZipFile, sheet: str) -> str:
 
 def _xlsx_cells(archive: zipfile.ZipFile, path: str, formats: Mapping[str, str]) -> DisplayedCells:
     cells: dict[tuple[int, int], str] = {}
-    # `position` is the current [row, column].
-    position, style, value = [-1, -1], "", None
+    row = column = -1
+    # `value` is None except while the parser is inside a number that has one of the `formats`.
+    style, value = "", None
 
     def begin(name: str, attributes: dict[str, str]) -> None:
-        nonlocal style, value
+        nonlocal row, column, style, value
         tag = _local_name(name)
         # `c` is a cell and `v` its value. The attributes are reference (`r`), style (`s`) and type (`t`).
         if tag == "row":
-            position[:] = [int(attributes["r"]) - 1 if "r" in attributes else position[0] + 1, -1]
+            row = int(attributes["r"]) - 1 if "r" in attributes else row + 1
+            column = -1
         elif tag == "c":
             letters = attributes.get("r", "").rstrip("0123456789")
-            position[1] = _column_index(letters) if letters else position[1] + 1
+            column = _column_index(letters) if letters else column + 1
             style = attributes.get("s", "") if attributes.get("t", "n") == "n" else ""
         elif tag == "v" and style in formats:
             value = ""
@@ -102,7 +108,7 @@ def _xlsx_cells(archive: zipfile.ZipFile, path: str, formats: Mapping[str, str])
         if value is not None and _local_name(name) == "v":
             displayed = apply_number_format(value, formats[style])
             if displayed:
-                cells[position[0], position[1]] = displayed
+                cells[row, column] = displayed
             value = None
 
     _parse_xml(archive, path, begin, text, end)
@@ -119,8 +125,11 @@ def apply_number_format(value: str, number_format: str) -> str:
         return ""
     digits = list(str(int(number)))
     reversed_chars = []
+    # Split the format for positive numbers (before any `;`) into literals and single characters.
     parts = re.findall(r'"[^"]*"|\\.|\[[^\]]*\]|[_*].|.', number_format.split(";", maxsplit=1)[0])
     first_digit_index = next((index for index, part in enumerate(parts) if part in ("0", "#")), 0)
+    # Fill the placeholders from the right. When the digits run out, `0` shows a zero and `#` nothing. The
+    # leftmost placeholder takes all remaining digits.
     for index in range(len(parts) - 1, -1, -1):
         part = parts[index]
         if part in ("0", "#"):

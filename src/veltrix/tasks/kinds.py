@@ -98,54 +98,79 @@ class TaskKind(StrEnum):
 
     MAIL_NOT_SET_UP = "mail_not_set_up", _BROKEN_MAIL
     MAIL_FAILING = "mail_failing", _BROKEN_MAIL
+    # The mail server has not accepted some mails yet.
     MAIL_DEFERRED = "mail_deferred", TaskSpec(_MAIL_ACCOUNT_PAGE, notify=Notify.BY_WEBHOOK)
     MAIL_OVER_LIMIT = "mail_over_limit", TaskSpec(_MAIL_ACCOUNT_PAGE, urgent=True)
+    # People still lack the tickets that could not be mailed before mail was set up.
     MAIL_WAITING = "mail_waiting", TaskSpec(_MAIL_ACCOUNT_PAGE, urgent=True)
     RETURNED_MAILS = "returned_mails", TaskSpec("/people?mail=returned", urgent=True)
     RETURNED_INVITATIONS = "returned_invitations", TaskSpec("/invitations?delivery=undeliverable")
+    # The inbox cannot be read, so bounces go unnoticed.
     INBOX_FAILING = "inbox_failing", TaskSpec(_MAIL_ACCOUNT_PAGE, Role.OWNER)
     WEBHOOKS_DISABLED = "webhooks_disabled", TaskSpec("/console/webhooks")
+    # Background work is delayed.
     STALLED = "stalled", TaskSpec("/people", urgent=True, detail=_stalled_work_name)
 
+    # Applications for tickets await approval.
     APPLICATIONS = "applications", TaskSpec("/guests")
+    # Tickets have no time slot.
     MISSING_SLOTS = "missing_slots", TaskSpec("/people?pending=slot")
     CANCELLED_DAY_TICKETS = "cancelled_day_tickets", TaskSpec("/people?pending=cancelled_day", urgent=True)
+    # Two of the event's settings do not work together.
     UNSUPPORTED_PAIR = "unsupported_pair", TaskSpec("/tickets", detail=_unsupported_pair_remedy)
+    # Too few tickets are on sale to fill the time slots, or the seating plan.
     UNSELLABLE_SLOTS = "unsellable_slots", TaskSpec("/tickets")
     UNSELLABLE_SEATS = "unsellable_seats", TaskSpec("/seating")
+    # Unpaid orders look suspicious, and may need to be released.
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
+    # Orders were refused because one address or network has too many unpaid tickets.
     TURNED_AWAY = "turned_away", TaskSpec("/settings/unpaid")
     MISSING_FILES = "missing_files", TaskSpec("/answer-files")
     UPLOADS_FULL = "uploads_full", TaskSpec("/answer-files", urgent=True)
+    # A draw (ticket lottery) still waits for its public source of randomness, the beacon.
     BEACON_OVERDUE = "beacon_overdue", TaskSpec("/give-up-beacon", urgent=True)
+    # The operator has not set up access to the beacon.
     NO_RELAYS = "no_relays", TaskSpec("", urgent=True)
 
     REFUNDS = "refunds", TaskSpec("/people?payment=refund_owed")
+    # Paid orders have not been refunded yet.
     MONEY_KEPT = "money_kept", TaskSpec("/actions?action=return_money")
     FAILED_REFUNDS = "failed_refunds", TaskSpec("/payments", urgent=True)
     DISPUTES = "disputes", TaskSpec("/payments", urgent=True)
     LOST_DISPUTES = "lost_disputes", TaskSpec("/payments")
+    # The balance at the payment provider is too low for the waiting refunds.
     TOP_UP = "top_up", TaskSpec("/payments/online", urgent=True, detail=_balance)
+    # Waiting refunds would return money that banks have already charged back.
     STOP_REFUNDS = "stop_refunds", TaskSpec("/payments/online", urgent=True, detail=_balance)
+    # Unpaid reservations expire within a day, so a bank statement should be imported.
     TRANSFERS_DUE = "transfers_due", TaskSpec("/payments/files", urgent=True)
     TRANSFERS_OVERDUE = "transfers_overdue", TaskSpec("/people?pending=transfer", urgent=True)
+    # Reservations are underpaid.
     SHORTFALLS = "shortfalls", TaskSpec("/people?pending=shortfall")
+    # Orders that were paid outside Veltrix need a refund.
     REFUNDS_ELSEWHERE = "refunds_elsewhere", TaskSpec("/people?pending=refund_elsewhere")
+    # Bank transfers arrived without a payment reference.
     NO_REFERENCE = "no_reference", TaskSpec("/payments")
     UNCLEAR_PAYMENTS = "unclear_payments", TaskSpec("/payments")
+    # The provider has payments or refunds that Veltrix cannot account for.
     UNACCOUNTED = "unaccounted", TaskSpec("/console/finances/unaccounted")
 
     NO_ACCOUNT = "no_account", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, urgent=True)
     REFUSED_WEBHOOKS = "refused_webhooks", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, urgent=True)
     DISPUTES_UNREADABLE = "disputes_unreadable", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER)
     BALANCE_UNREADABLE = "balance_unreadable", TaskSpec(f"{PAYMENT_ACCOUNT_PAGE}/check", Role.OWNER)
+    # The provider refused to start the last online payment.
     NOT_OPENED = "not_opened", TaskSpec("/payments/online")
     REFUSED_PRICE = "refused_price", TaskSpec("/tickets", urgent=True, detail=_refused_price_text)
+    # It is too late to pay by bank transfer, and there is no other payment method.
     TRANSFERS_ENDED = "transfers_ended", TaskSpec("/settings#payment", urgent=True)
     NO_VAT = "no_vat", TaskSpec("/vat", Role.OWNER, urgent=True)
+    # Test mode is on.
     PRACTICE = "practice", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, notify=Notify.NEVER)
+    # The provider's key is a test key: nobody pays, but the tickets are valid.
     TEST_ACCOUNT = "test_account", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, notify=Notify.NEVER)
 
+    # The remaining kinds follow the restore of a backup, which loses the changes made since the backup.
     RESTORED = "restored", TaskSpec(RESTORE_PAGE, urgent=True, detail=_lost_period)
     RESOLD_SEATS = "resold_seats", TaskSpec(RESTORE_PAGE)
     PAUSED_SALES = "paused_sales", TaskSpec(RESTORE_PAGE, urgent=True)

@@ -2,6 +2,8 @@
 
 Visitors type links by hand and copy them with punctuation; mail programs wrap them and add tracking
 parameters. Pages accept such URLs. The API accepts exact ones only.
+
+For example, `/E/Summer-Party).` becomes `/e/summer-party`.
 """
 
 from __future__ import annotations
@@ -26,6 +28,7 @@ _SURROUNDING_PUNCTUATION: Final = re.compile(r"^[^a-z0-9]+|[^a-z0-9]+$")
 _EXACT_SEGMENT: Final = re.compile(r"[a-z0-9]+(?:[_.-][a-z0-9]+)*")
 _EXACT_PATH: Final = re.compile(f"(?:/{_EXACT_SEGMENT.pattern})+")
 _CACHED_QUERY_BYTES: Final = 64
+"""Only queries up to this length, such as `lang=de`, are cached after parsing."""
 _FIELDS_MAX: Final = 100
 
 
@@ -84,5 +87,5 @@ def _split_query(path: str) -> tuple[str, str]:
 def _clean_segment(part: str) -> str:
     if _EXACT_SEGMENT.fullmatch(part):
         return part
-    # Normalize the segment like a typed code, and drop whitespace from line wrapping.
+    # The first of the `code_spellings` has lower case and plain hyphens. Whitespace comes from line wrapping.
     return _SURROUNDING_PUNCTUATION.sub("", "".join(code_spellings(part)[0].split()))

@@ -45,7 +45,7 @@ def test_output_has_verdict_timings_failure_impact_and_suggestions(run_in_proces
         "Use an ECDSA certificate",
     ):
         assert words in result.stdout
-    assert "xtrapolated" not in result.stdout
+    assert "extrapolated" not in result.stdout.lower(), "the plan is for the measured machine"
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def test_output_has_verdict_timings_failure_impact_and_suggestions(run_in_proces
         ("--open-files 20000", "82,200 people get a page that retries"),
         ("--people 10000 --seats 20000 --payment online --payments-per-s 10", "the payment, is about 17 min"),
         ("--mails-per-s 1", "the mail, is about 17 min"),
-        ("--bandwidth 50", "for an answer, is about 6"),
+        ("--bandwidth 50", "for an answer, is about 6"),  # only the first digit of the wait is checked
     ],
 )
 def test_slow_verdict_names_the_worst_delay(run_in_process, measurements, options, worst):

@@ -27,7 +27,9 @@ from tests.support.simulator.mutants.planting import Patch
 
 SEEDS = range(1, 26)
 ADMISSION_SEEDS = (48, 50, 72, 78, 105)
+"""Stories with approvals, draws and waitlists."""
 CHANGED_AFTER_PREVIEW_SEED = 103
+"""A regression case: an order changes between the preview of a bulk refund and its start."""
 
 
 class FaultyTransport:
@@ -80,12 +82,14 @@ def test_a_planted_bug_breaks_its_law(mutant):
 
 
 def test_pass_visit_returned_by_a_rebooking_is_detected():
-    """The violation needs two bugs: a transfer forgets the visit, and the pass does not follow the
-    rebooking.
+    """A ticket paid with a multi-visit pass must still use up a visit after it is rebooked to another date.
+
+    Breaking this takes two bugs: a ticket transfer forgets the visit, and the pass does not follow the
+    rebooking. The first bug alone breaks no law.
     """
     transfer_bug = Patch("veltrix.domain.rules.transfers", "context.has(Fix.TRANSFER_KEEPS_VISIT)", "False")
     rebooking_bug = Patch("veltrix.series.passes.visits", "ticket.account.rebooked.to if", "None if")
-    mutant = MoneyMutant("a rebooking returns the visit", Law.VISITS, 65, rebooking_bug)
+    mutant = MoneyMutant("a rebooking returns the visit", Law.VISITS, seed=65, patch=rebooking_bug)
     with planted(transfer_bug):
         assert not run_in_process(mutant.seed, lambda transport: play(transport, mutant.seed)).violations
         assert mutant.is_found_in(mutant.story(mutant.seed))

@@ -45,6 +45,8 @@ from veltrix.ports.notification.notices import (
 StatusDeltas = Counter[str]
 Defer = Callable[[Work], None]
 
+# While a notice is 'attempting', `due_ms` is the end of its lease. After that it is 'unknown' whether the
+# notice arrived, so it is either retried or held (without a due time) for an operator.
 _EXPIRED_LEASES: Final = f"""
 SELECT place, {TARGET}, attempts, tried_ms FROM notices WHERE status = 'attempting' AND due_ms <= ?
 """
@@ -60,6 +62,15 @@ _NEXT_TARGET: Final = f"""
 SELECT {TARGET} FROM notices WHERE {WAITING} AND {TARGET} > ? ORDER BY {TARGET} LIMIT 1
 """
 _ANNOUNCEMENTS: Final = ", ".join(f"'{kind}'" for kind in ANNOUNCEMENTS)
+# Keeps the mails of an order in sequence, so that a cancellation does not overtake the confirmation. This
+# subquery of `_DUE` gives the time until which mail `n` must wait, or NULL. It waits for each mail `a` that:
+# 1. Is about the same order: the same `thread` (the key of an order with several registrations), or else the
+# same registration. The unary `+` keeps SQLite from using that term for an index.
+# 2. Is older and uses the same channel.
+# 3. Has the same recipient, unless one of the two mails has a thread.
+# 4. Is being sent or due soon, and was not claimed too often (a claim and its result add 2 to `fence`). A
+# mail that waits for the account's sending budget blocks without these limits, except that an announcement,
+# such as a reminder, then blocks only other announcements.
 _BLOCKED_UNTIL: Final = f"""
 SELECT max(iif(a.status = 'attempting', n.due_ms, a.due_ms)) FROM notices a
 WHERE (a.registration = coalesce(nullif(n.thread, ''), n.registration) AND +a.thread = ''
@@ -72,10 +83,7 @@ WHERE (a.registration = coalesce(nullif(n.thread, ''), n.registration) AND +a.th
             OR a.status IN ('pending', 'unknown') AND a.due_ms <= ?2 + {limits.MAIL_ORDER_WAIT_MS})
     END
 """
-"""The subquery for the time until which mail `n` waits for earlier mails `a` about the same order, or NULL.
-
-`NoticeEntry.blocks` in the memory adapter explains the rule. Each claim and its result add 2 to `fence`.
-"""
+# A page of a target's due notices. ?1 is the target, ?2 now, (?3, ?4) the paging cursor and ?5 the page size.
 _DUE: Final = f"""
 SELECT due_ms, place, status, attempts, fence, tried_before, {NOTICE_COLUMNS},
     CASE WHEN channel <> 'webhook' AND (registration <> '' OR thread <> '') THEN ({_BLOCKED_UNTIL}) END
@@ -99,6 +107,7 @@ _CLAIM: Final = """
 UPDATE notices SET status = 'attempting', due_ms = ?, tried_ms = ?, attempts = attempts + 1, fence = fence + 1
 WHERE place IN (SELECT value FROM json_each(?))
 """
+# Sets `paced_ms` of target ?1 to ?3. A new target is inserted as healthy since ?2, with no failures.
 _UPDATE_RATE_LIMITER: Final = """
 INSERT INTO targets VALUES (?1, 'closed', ?2, '', 0, 0, 0, 1, ?3)
 ON CONFLICT DO UPDATE SET paced_ms = ?3
@@ -120,6 +129,7 @@ WHERE due_ms > ?1
 `tried_before` is the attempt count when the notice was last reopened. Scheduled mails, whose partition is at
 most `FOLLOW_UP_PARTITION_BASE`, are meant to be due in the future.
 """
+# ?1 is now, and ?2 the longest time for which a target may be blocked.
 _CORRECT_TARGET_TIMES: Final = """
 UPDATE targets SET since_ms = min(since_ms, ?1), blocked_until_ms = 0, version = version + 1
 WHERE since_ms > ?1 OR blocked_until_ms > ?1 + ?2
@@ -130,6 +140,8 @@ SELECT n.id, n.place, n.status, n.fence, n.attempts, n.ordered
 FROM (SELECT value AS wanted FROM json_each(?)) CROSS JOIN notices n ON n.id = wanted
 WHERE n.status IN ('pending', 'attempting', 'unknown')
 """
+# A VALUES list goes between prefix and suffix. SQLite names its columns `column1`, `column2` and so on.
+# `NONE` is a number that stands for NULL, because binding None is slow.
 _SAVE_RESULTS_PREFIX: Final = f"""
 UPDATE notices
 SET status = column2, due_ms = nullif(column3, {NONE}), detail = column4, tried_ms = column5,
@@ -137,6 +149,7 @@ SET status = column2, due_ms = nullif(column3, {NONE}), detail = column4, tried_
 FROM (
 """
 _SAVE_RESULTS_SUFFIX: Final = ") WHERE place = column1"
+# The columns are place, number, started_ms, ended_ms, outcome, code, detail and excerpt.
 _ATTEMPT_VALUES: Final = (
     f"column1, column2, column3, column4, column5, nullif(column6, {NONE}), column7, column8"
 )

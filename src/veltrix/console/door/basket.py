@@ -46,10 +46,7 @@ class Basket:
     def __init__(
         self, view: EventView, fields: Mapping[str, str], rights: DoorRights, list_key: str, now_ms: int
     ) -> None:
-        """Offer the ticket types that the device's check-in lists admit.
-
-        `list_key` narrows the offers to one list, provided that this list admits any ticket.
-        """
+        """Parse the form's `fields`. `list_key` is the check-in list selected on the device, or empty."""
         spec = view.event.spec
         free = {pool.key: pool.free for pool in view.pools}
         self._fields, self._spec = fields, spec
@@ -63,6 +60,8 @@ class Basket:
                 continue
             steps = price_steps(spec, ticket_type.key)
             slots = event_slots(spec, ticket_type.key)
+            # Each price step, such as early bird or regular, is limited by its fullest capacity pool. The
+            # step with the most room determines how many tickets can be sold.
             available = max(
                 min((free.get(pool, 0) for pool in step.pools), default=limits.CAPACITY_MAX) for step in steps
             )
@@ -79,13 +78,15 @@ class Basket:
                     upcoming_slots,
                 )
             )
+        # A device sells only tickets that it may also check in.
         self.offers = _admitted_offers(spec, self.offers, rights)
-        admitted = _admitted_offers(spec, self.offers, DoorRights([list_key] if list_key else []))
-        self.is_filtered = admitted != self.offers and any(
-            offer.category.addon_to is None for offer in admitted
+        # Narrow the offers to the selected check-in list, unless that would leave only add-ons.
+        offers_of_list = _admitted_offers(spec, self.offers, DoorRights([list_key] if list_key else []))
+        self.is_filtered = offers_of_list != self.offers and any(
+            offer.category.addon_to is None for offer in offers_of_list
         )
         if self.is_filtered:
-            self.offers = admitted
+            self.offers = offers_of_list
         self.seats = self._selected_tickets()
         choices = [
             TicketChoice(ticket.category, tuple(addon.category for addon in ticket.addons))

@@ -26,6 +26,8 @@ class ReservedSeatChecker:
     def __init__(self, spec: EventSpec) -> None:
         self._orders: dict[str, Registration] = {}
         self._ticket_by_seat: dict[str, Ticket] = {}
+        # Transferring a ticket produces two facts: the ticket leaves its order, and a new order receives it.
+        # This list carries the ticket's seat from the first fact to the second.
         self._transferred_seats: list[object] = []
         self._read_plan(spec)
 
@@ -61,15 +63,19 @@ class ReservedSeatChecker:
         return [ticket for ticket in tickets if ticket.spot or ticket.category in self._pool_by_type]
 
     def _apply_order(self, fact: Fact, after: Registration, command: Command | None) -> Iterator[str]:
+        """Check rules 1, 3 and 4 for a changed order, and record the seats that it now occupies."""
         before, self._orders[after.id] = self._orders.get(after.id), after
         old_seats = {ticket.number: str(ticket.spot) for ticket in self._tickets(before)}
         tickets = self._tickets(after)
         if fact.kind is FactKind.REGISTRATION_RECEIVED:
+            # A transferred ticket must keep its seat.
             yield from self._check_choice(after, self._transferred_seats)
         elif before is None and isinstance(command, Register):
             yield from self._check_choice(after, list(command.spots or ()))
         elif before is not None and before.status not in SEATED:
+            # The order had no seats, as on the waitlist, so its stored seats were only requests.
             yield from self._check_choice(after, [ticket.spot for ticket in before.seats])
+        # `fact.seat` is the number of the ticket that the fact is about, if any.
         self._transferred_seats = [old_seats.get(fact.seat or 0)]
         requested = (
             dict(zip(command.seats, command.spots, strict=True)) if isinstance(command, ChangeSeats) else {}
@@ -78,9 +84,8 @@ class ReservedSeatChecker:
             self._ticket_by_seat.pop(seat, None)
         for ticket in tickets:
             old_seat = old_seats.get(ticket.number, "")
-            if self._pool_by_seat.get(old_seat) == self._pool_by_type.get(
-                ticket.category
-            ) and ticket.spot != requested.get(ticket.number, old_seat):
+            is_same_price_area = self._pool_by_seat.get(old_seat) == self._pool_by_type.get(ticket.category)
+            if is_same_price_area and ticket.spot != requested.get(ticket.number, old_seat):
                 yield f"ticket {ticket.number} went from {old_seat} to {ticket.spot} unasked"
             if self._ticket_by_seat.setdefault(str(ticket.spot), ticket) is not ticket:
                 yield f"spot {ticket.spot} has two tickets"
@@ -100,6 +105,7 @@ class ReservedSeatChecker:
             requested_in_pool = [
                 requested_by_ticket[ticket.number] for ticket in party if ticket.number in requested_by_ticket
             ]
+            # Requested seats (wishes) are binding if all of them are free and none is requested twice.
             if requested_in_pool and len(free.intersection(requested_in_pool)) == len(requested_in_pool):
                 if any(
                     ticket.spot != requested_by_ticket.get(ticket.number, ticket.spot) for ticket in party
@@ -110,6 +116,7 @@ class ReservedSeatChecker:
 
     def _longest_run(self, seats: Collection[object]) -> int:
         """Return the length of the longest run of adjacent seats among `seats`."""
+        # Draw each row as text, such as "oo ooo", in which the longest word is the longest run.
         rows = (
             "".join("o" if cell and cell.key in seats else " " for cell in row.cells)
             for row in self._hall.rows

@@ -1,8 +1,7 @@
 """Builds the view model of the page behind a registration's link: status, tickets, add-ons, payment and
 refunds.
 
-Ticket pages and wallet passes use the same view. In field names, `seats` are tickets and add-ons, `category`
-is the ticket type, `spot` the reserved seat, and `ticket` the ticket code.
+Ticket pages and wallet passes use the same view.
 """
 
 from __future__ import annotations
@@ -72,18 +71,17 @@ from veltrix.web.links import Links
 
 
 class AddOnView(NamedTuple):
-    """An add-on of a ticket. `state` is a text if the add-on is waitlisted, held or inactive. `back`
-    describes the refund if it is cancelled now."""
+    """An extra that was booked with a ticket, such as a workshop or a dinner."""
 
     number: int
     title: str
     price: str
     active: bool
-    state: str
-    waits: bool
+    state: str  # a note if the add-on is waitlisted, held or inactive; empty if it is valid
+    waits: bool  # whether the add-on is waitlisted
     may_cancel: bool
-    back: RefundPreview | None
-    is_timed: bool
+    back: RefundPreview | None  # the refund if the add-on is cancelled now
+    is_timed: bool  # whether the add-on has a time slot
 
 
 class TicketIdentity(NamedTuple):
@@ -91,9 +89,9 @@ class TicketIdentity(NamedTuple):
 
     attendee: str
     email: str
-    ticket: str
-    qr: str
-    spot: str
+    ticket: str  # the ticket code; empty unless the ticket is valid
+    qr: str  # the ticket code as a QR code in SVG
+    spot: str  # the label of the reserved seat, if any
 
 
 class TicketView(NamedTuple):
@@ -108,16 +106,16 @@ class TicketView(NamedTuple):
     attendee: str
     email: str
     checked_in: bool
-    ticket: str
-    qr: str
+    ticket: str  # the ticket code; empty unless the ticket is valid
+    qr: str  # the ticket code as a QR code in SVG
     may_cancel: bool
     back: RefundPreview | None  # the refund if the ticket and its add-ons are cancelled now
     may_pass_on: bool  # whether the ticket may be transferred
     addons: list[AddOnView]
     more: list[TicketTypeView]  # the add-ons that can still be added
     claim: str  # the link with which the attendee enters missing details
-    spot: str
-    group_size: int
+    spot: str  # the label of the reserved seat, if any
+    group_size: int  # the number of people on a group ticket, otherwise 1
     is_donation: bool
 
     @property
@@ -134,7 +132,7 @@ class TicketView(NamedTuple):
         return [addon.title for addon in self.addons if not (addon.state or addon.is_timed)]
 
     def included_prices(self, free: str) -> str:
-        """The prices of what is `included`. `free` is the price of a free add-on, which is left out."""
+        """The prices of what is `included`. Add-ons whose price is the label `free` are left out."""
         prices = (addon.price for addon in self.addons if not (addon.state or addon.is_timed))
         return " + ".join([self.price, *(price for price in prices if price != free)])
 
@@ -154,11 +152,11 @@ class RegistrationPageView(NamedTuple):
     """A registration as its holder sees it."""
 
     status: str
-    status_text: str
-    lead: str
+    status_text: str  # the page's heading
+    lead: str  # the sentence below the heading
     name: str
     email: str
-    seats: list[TicketView]
+    seats: list[TicketView]  # the tickets
     payment: PaymentView | None
     refunds_others: bool  # whether a refund would go to a previous holder of the tickets
     pay_by: str  # the payment deadline of reserved tickets
@@ -168,7 +166,7 @@ class RegistrationPageView(NamedTuple):
     may_change: bool
     may_cancel: bool
     permissions: list[PermissionView]
-    missing_files: list[str]
+    missing_files: list[str]  # the labels of the questions that still need an upload
     missing_answers: list[str]
     terms: str  # the cancellation policy
     back: RefundPreview | None  # the refund if all tickets are cancelled now
@@ -177,7 +175,7 @@ class RegistrationPageView(NamedTuple):
     visit: str  # until when cancelling credits the visit back to a multi-visit pass
     is_approved: bool
     invitation: str  # the invitation link with which an expired order can be placed again
-    order_again: str
+    order_again: str  # the label of the "order again" link; empty unless the reservation was lost
     entry: EntryView | None  # the order's entry in a draw (ticket lottery)
 
 

@@ -38,6 +38,7 @@ class SlotGroup(NamedTuple):
     """Slot options that are shown under one heading."""
 
     field: str
+    """The name of the form field."""
     title: str
     detail: str
     is_row: bool
@@ -58,11 +59,11 @@ class SlotPicker:
         self._text = texts(fmt.language, "pages")["slots"]
         self._time = cache(lambda at_ms: fmt.time(at_ms, self._spec.time_zone))
 
-    def entry_groups(self, tickets: Collection[str], chosen: Collection[str]) -> list[SlotGroup]:
+    def entry_groups(self, type_keys: Collection[str], chosen: Collection[str]) -> list[SlotGroup]:
         """The entry times for tickets of these types. Rows with the same heading are shown as one."""
         fields = entry_fields(self._spec)
         groups = dict[tuple[str, str, str], list[SlotOption]]()
-        for slots in self._rows(tickets):
+        for slots in self._rows(type_keys):
             options = [self._option(slot, chosen)._replace(value=slot.key) for slot in slots]
             heading = fields[slots[0].row.key], options[0].name, self._day_and_place(slots[0])
             groups.setdefault(heading, []).extend(options)
@@ -73,27 +74,32 @@ class SlotPicker:
 
     def addon_groups(
         self,
-        prefix: str,
-        ticket: str,
+        field_prefix: str,
+        type_key: str,
         addons: Iterable[TicketTypeView],
         chosen: Collection[str],
         booked: Sequence[Slot] = (),
     ) -> list[SlotGroup]:
-        """Return the add-on slots that a ticket of this type can get in addition to those `booked`."""
-        prices = {addon.key: addon.price if addon.full_minor else "" for addon in addons}
+        """Return the add-on slots that a ticket of this type can get in addition to those `booked`.
+
+        An item with several times, such as appointments, is one group. Items with a single time, such as
+        parallel workshops, are grouped by that time. `chosen` has the keys of the selected slots.
+        """
+        # An add-on shows no price if it is free even before discounts (`full_minor`).
+        price_by_type = {addon.key: addon.price if addon.full_minor else "" for addon in addons}
         row_groups = []
         by_time = defaultdict[tuple[int, int], list[SlotOption]](list)
-        for slots in self._rows(prices):
+        for slots in self._rows(price_by_type):
             first = slots[0]
-            row = slots[0].row
+            row = first.row
             is_already_booked = (row.once or row.count == 1) and any(
                 other.row.key == row.key for other in booked
             )
-            if is_already_booked or not is_on_days_of(self._spec, ticket, first):
+            if is_already_booked or not is_on_days_of(self._spec, type_key, first):
                 continue
-            options = [self._option(slot, chosen, booked, prices[row.categories[0]]) for slot in slots]
+            options = [self._option(slot, chosen, booked, price_by_type[row.categories[0]]) for slot in slots]
             if row.count > 1:
-                row_groups.append(self._row_group(prefix + row.key, options))
+                row_groups.append(self._row_group(field_prefix + row.key, options))
             else:
                 note = _joined(slot_place(first, self._fmt.language), options[0].note)
                 by_time[first.starts_ms, first.ends_ms].append(
@@ -101,7 +107,7 @@ class SlotPicker:
                 )
         single_slot_groups = [
             SlotGroup(
-                prefix + options[0].slot.row.key,
+                field_prefix + options[0].slot.row.key,
                 slot_time(self._spec, options[0].slot, self._fmt),
                 "",
                 is_row=False,
@@ -113,6 +119,7 @@ class SlotPicker:
         return single_slot_groups + row_groups
 
     def _rows(self, type_keys: Collection[str]) -> Iterator[list[Slot]]:
+        """Yield the slots on sale of each programme item that is for one of these ticket types."""
         for item in self._spec.programme:
             is_wanted = item.slots and any(key in type_keys for key in item.slots.categories)
             slots = item_slots(self._spec, item) if is_wanted else ()

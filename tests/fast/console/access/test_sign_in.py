@@ -1,7 +1,8 @@
 """Tests of signing in to the organizer console: single-use links, sessions, CSRF protection and roles.
 
-`sign_ins.link(member_id)` creates a link's 43-character token; an empty id gives the setup link for the first
-owner. `sign_in` returns the test browser of a new team member; its `send` submits a form of the open page.
+`sign_ins.create_link(member_id)` returns a link's 43-character token; an empty id gives the setup link for
+the first owner. `sign_in` returns the test browser of a new team member; its `send` submits a form of the
+open page.
 """
 
 import re
@@ -99,16 +100,13 @@ async def test_requested_page_opens_after_sign_in():
         await sign_in()
         (member,) = await sign_ins.members.members("acme")
         event = await platform.open_event()
-        for requested, opened in (
-            (f"/console/events/{event}/people?q=ada&status=held", None),
-            ("/console", None),
-        ):
+        for requested in (f"/console/events/{event}/people?q=ada&status=held", "/console"):
             other = Browser(platform.client())
             await other.open(requested)
             assert other.page.url.path == "/console/sign-in"
             await other.open(f"/console/sign-in/{await sign_ins.create_link(member.id)}")
             await other.send({})
-            assert other.page.url.raw_path.decode() == (opened or requested)
+            assert other.page.url.raw_path.decode() == requested
 
 
 async def test_same_site_form_input_survives_sign_out():

@@ -41,6 +41,7 @@ def run_errands_without_faults(monkeypatch, names):
 
     monkeypatch.setattr(errands, "REPEATED_SHARE", 1.0)
     monkeypatch.setattr(PlannedWorkload, "run", play_all)
+    # `conference` gives the events workshops, access codes and payments.
     complaints = run_plan(Plan(PLAIN_SEED, seconds=1.0, strikes=(), visits=(), conference=True)).complaints
     return {name: ended_at[name].call for name in names if ended_at[name]}, complaints
 
@@ -86,6 +87,7 @@ def test_operations_without_an_errand_are_covered_by_other_clients(feature, monk
 
     meters.answered = record_response
     monkeypatch.setattr("veltrix.lab.simulator.cluster.NoMeters", lambda: meters)
+    # Newer features occur only in higher seeds. From this seed on, all but errands can occur.
     for seed in islice(seeds_with([feature], FIRST_RESERVED_SEATS_SEED), 30):
         if missing:
             assert run(seed, seconds=10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"

@@ -43,6 +43,9 @@ stripe_url = "{outside}"
 mollie_url = "{outside}"
 """
 HEADERS = ("content-type", "cache-control", "location", "allow", "idempotent-replayed", "www-authenticate")
+"""The response headers that are compared between versions."""
+# To let background work finish (settle), the platform runs for a few short rounds of `SETTLE_WORK_S`. Between
+# the rounds, the virtual clock jumps ahead by `SETTLE_PAUSE_S`.
 SETTLE_ROUNDS = 3
 SETTLE_WORK_S = 0.6
 SETTLE_PAUSE_S = 70
@@ -59,24 +62,27 @@ class StoryState:
 
     random: Random
     key: str = ""
+    """The organizer's API key."""
     elapsed_s: float = 0
     notes: dict[str, Any] = field(default_factory=dict)
+    """Values that the story's first part leaves for its continuation."""
     mail_files: set[str] = field(default_factory=set)
+    """The file names of the mails that are already in the transcript."""
     transcript: Transcript = field(default_factory=Transcript)
 
 
 @dataclass
 class Site:
-    """A running platform.
-
-    `front` is its public socket. `outside` receives its webhooks and Stripe requests.
-    """
+    """A Veltrix installation that runs in this process, in virtual time."""
 
     loop: StoryLoop
     directory: Path
     front: socket.socket
+    """The socket that reserves the port of the platform's public URL."""
     outside: socket.socket
+    """The socket of the fake server that receives webhooks and Stripe requests."""
     memory: StoryState
+    """The state that outlives this version of the platform."""
 
     def __post_init__(self) -> None:
         self.url, self.webhook_url = url_of(self.front), f"{url_of(self.outside)}/hooks"

@@ -2,6 +2,9 @@
 
 The copy covers the ledger (events, orders and decisions), the notices (queued mails and webhooks) and the
 `outreach` schema (notification settings, and admin actions such as a replay).
+
+`importer.occupied()` lists the tables that have rows. `importer.compare` returns the number of equal rows,
+and the first difference or "".
 """
 
 from __future__ import annotations
@@ -81,6 +84,7 @@ async def test_notification_rows_are_imported_and_sequences_continue(
     tables = [name for name in dump.tables if name.startswith(("notification.", "outreach."))]
     assert await importer.occupied() == []
     for table in tables:
+        # The sample data must cover every table but these.
         assert dump.count(table) or table in (
             "notification.jobs",
             "notification.holds",
@@ -88,12 +92,13 @@ async def test_notification_rows_are_imported_and_sequences_continue(
         )
         await importer.fill(table, dump.rows(table))
         assert await importer.compare(table, dump.rows(table)) == (dump.count(table), "")
+    # `outreach.orders` holds the admin actions, and `notification.progress` the last one executed.
     assert set(await importer.occupied()) >= {"notification.progress", "outreach.orders"}
     await importer.complete(heads=[], topic_id="topic", log_partitions=1)
     importer.close()
     notices = await postgres_notices(tmp_path, postgres_server)
     notification_settings = await postgres_outreach(tmp_path, postgres_server)
-    assert await notices.progress() == Progress(1)
+    assert await notices.progress() == Progress(seq=1)
     assert len(await notices.attempts(mail(1).id)) == 1
     assert (await notices.counts())[NoticeStatus.REFUSED] == 2
     assert [row.notice for row in await notices.search(NoticeFilter(), before=None, limit=1)] == [

@@ -51,7 +51,7 @@ def in_two_hours(platform):
     return f"{datetime.fromtimestamp(platform.clock.now_ms() // 1000 + 7200, UTC):%FT%TZ}"
 
 
-async def sleep_through(platform, tab, duration_ms):
+async def sleep_through(tab, duration_ms):
     """Advance the server's and the phone's clocks without firing timers, as when the phone sleeps."""
     wall_clock.advance(duration_ms)
     await tab.shift_clock(duration_ms)
@@ -79,15 +79,17 @@ async def test_the_form_opens_by_the_servers_clock(tmp_path, error_ms):
                 assert await tab.violations() == []
                 assert await tab.off_screen() == []
 
+                # Set the phone's clock past the opening. Two ticks later, almost two hours must still remain.
                 await tab.shift_clock(3 * HOUR_MS)
                 await tab.until(f"{TIMER} !== {await tab.run(TIMER)!r}")
                 await tab.until(f"{TIMER} !== {await tab.run(TIMER)!r}")
-                assert (await tab.run(TIMER))[:3] == "1:5" and await tab.run(IS_LOCKED)
+                assert (await tab.run(TIMER)).startswith("1:5") and await tab.run(IS_LOCKED)
 
-                await sleep_through(platform, tab, HOUR_MS)
+                await sleep_through(tab, HOUR_MS)
                 await tab.until(f"{TIMER}.startsWith('0:5')")
                 opens_ms = int(await tab.run("document.getElementById('form').dataset.opens"))
-                await sleep_through(platform, tab, opens_ms - platform.clock.now_ms() - 1_500)
+                # Wake up 1.5 s early, so that the running countdown unlocks the form.
+                await sleep_through(tab, opens_ms - platform.clock.now_ms() - 1_500)
                 await tab.until(f"!{IS_LOCKED}")
                 assert platform.clock.now_ms() >= opens_ms
                 assert proxy.request_counts[f"/e/{event}"] == 1
@@ -109,7 +111,7 @@ async def test_tickets_appear_although_a_cache_has_the_old_page(tmp_path):
                 await tab.until(f"{TIMER}.startsWith('1:59:')")
                 assert not await tab.run("!!document.querySelector('#form [name=step]')")
                 proxy.stale_responses_left = 2
-                await sleep_through(platform, tab, 2 * HOUR_MS)
+                await sleep_through(tab, 2 * HOUR_MS)
                 await tab.until("document.querySelector('#form [name=step]')")
                 assert proxy.stale_responses_left == 0
 

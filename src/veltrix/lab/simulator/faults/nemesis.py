@@ -60,6 +60,7 @@ class Nemesis:
         self._strike_seed = random.getrandbits(64)
         self.strikes: list[Strike] = []
         self.broken_hosts: dict[str, str] = {}
+        # The minimum factor of 0.2 keeps an enabled fault from becoming too rare to occur.
         self.weights = {
             name: fault.weight * (0.2 + random.expovariate(1.0))
             for name, fault in FAULTS.items()
@@ -70,7 +71,11 @@ class Nemesis:
 
     @property
     def reached(self) -> Counter[str]:
-        """The number of times that each fault, `buggify` site and `sometimes` mark was reached."""
+        """The run's coverage: how often each fault, site and mark occurred.
+
+        A site is a `buggify()` call in production code, at which the simulator can force unusual behaviour.
+        A mark is a `sometimes()` call, which only records that its code path was taken.
+        """
         buggify = self._cluster.buggify
         reached = Counter(self._context.fault_counts)
         reached.update({f"site {site}": count for site, count in buggify.site_counts.items()})
@@ -108,7 +113,7 @@ class Nemesis:
         The cluster must recover without them.
         """
         await self.heal()
-        self.log_event("calm")
+        self.log_event("calm")  # marks the end of the faults in the log
         self._leave_broken(self._random)
 
     def log_event(self, event: str) -> None:
@@ -127,7 +132,7 @@ class Nemesis:
         for host in cluster.hosts.values():
             process = cluster.ensure_running(host)
             cluster.loop.resume(process)
-            process.step_s = 0.0
+            process.step_s = 0.0  # ends a slowdown: callbacks take no virtual time again
 
     def _leave_broken(self, random: Random) -> None:
         """Break some hosts for good; at least one of each kind stays healthy."""

@@ -43,6 +43,7 @@ def accounts_in_title(text: str) -> set[str]:
     """Return the possible accounts in a title such as `Club AT61 1904 … EUR` or `37040044/532013000`."""
     if match := _BANK_AND_NUMBER.fullmatch(text.strip()):
         return {match[1] + match[2].zfill(_ACCOUNT_DIGITS[len(match[1])])}
+    # Without spaces, an IBAN runs into the text after it, so every possible length is a candidate.
     return {
         start[:length]
         for start in _IBAN_START.findall(normalize_account(text[:_TITLE_CHARS]))
@@ -87,11 +88,16 @@ def _own_accounts_in_column(
             )
     is_first_known_column = not any(column.field for column in columns[:index])
     if payer_columns:
-        is_own = is_first_known_column and (len(names_by_account) == 1 or payer_columns[0] != index + 1)
+        # A leading account column is the organizer's, unless its accounts vary and the payer's name is in the
+        # very next column.
+        is_own_column = is_first_known_column and (
+            len(names_by_account) == 1 or payer_columns[0] != index + 1
+        )
     else:
-        is_own = has_heading or is_first_known_column or len(names_by_account) == 1
+        # Without payers' names, only an untitled, later column with varying accounts can be the payers'.
+        is_own_column = has_heading or is_first_known_column or len(names_by_account) == 1
     # An account that appears with several payers' names cannot be a payer's.
-    return (account for account, holders in names_by_account.items() if is_own or len(holders) > 1)
+    return (account for account, names in names_by_account.items() if is_own_column or len(names) > 1)
 
 
 def _cell(row: Sequence[str], index: int) -> str:
