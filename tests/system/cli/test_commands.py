@@ -77,7 +77,7 @@ import sys
 from veltrix.cli import app, audit
 def broken(*arguments, **options):
     raise ZeroDivisionError("of ada@example.org")
-audit.configured = broken
+audit.load_config = broken
 sys.exit(app.run())
 """
     result = subprocess.run(
