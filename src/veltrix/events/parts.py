@@ -46,6 +46,7 @@ class _EditableList:
     example: Json
 
     def operation(self, method: str) -> Operation:
+        """Return the decorator that routes and documents one HTTP method of this list."""
         verb = _VERBS[method]
         is_change = method != "GET"
         path = "/v1/events/{event}/" + self.field.replace("_", "-")
@@ -59,7 +60,7 @@ class _EditableList:
         return Operation(
             method,
             path if method == "POST" else f"{path}/{{{self.path_parameter}}}",
-            verb + self.request_type.__name__.removesuffix("In"),
+            verb + self.request_type.__name__.removesuffix("In"),  # the operation id, such as addQuestion
             f"{verb.title()} a {self.noun}",
             EVENTS,
             "Everything else stays as it is. After a 202, the decision has the whole event."
@@ -76,7 +77,7 @@ class _EditableList:
             problems=(
                 "unknown_event",
                 "not_found",
-                *is_change * (*_REFUSALS, "invalid_body", "upgrade_in_progress"),
+                *((*_REFUSALS, "invalid_body", "upgrade_in_progress") if is_change else ()),
             ),
         )
 
@@ -98,15 +99,31 @@ class _EditableList:
 
 
 _TICKET_TYPES: Final = _EditableList(
-    "categories", "key", "category", "ticket type", CategoryIn, CategoryOut,
-    {"key": "reduced", "price": {"amount_minor": 1500}},
-)  # fmt: skip
+    field="categories",
+    id_field="key",
+    path_parameter="category",
+    noun="ticket type",
+    request_type=CategoryIn,
+    response_type=CategoryOut,
+    example={"key": "reduced", "price": {"amount_minor": 1500}},
+)
 _CODES: Final = _EditableList(
-    "access_codes", "id", "code", "code", AccessCodeIn, AccessCodeOut,
-    {"code": "MEMBER-2031", "discount": {"percent": 10}},
-)  # fmt: skip
+    field="access_codes",
+    id_field="id",
+    path_parameter="code",
+    noun="code",
+    request_type=AccessCodeIn,
+    response_type=AccessCodeOut,
+    example={"code": "MEMBER-2031", "discount": {"percent": 10}},
+)
 _QUESTIONS: Final = _EditableList(
-    "questions", "key", "question", "question", QuestionIn, QuestionOut, {"key": "diet", "label": "Diet"}
+    field="questions",
+    id_field="key",
+    path_parameter="question",
+    noun="question",
+    request_type=QuestionIn,
+    response_type=QuestionOut,
+    example={"key": "diet", "label": "Diet"},
 )
 _BY_FIELD: Final = {part.field: part for part in (_TICKET_TYPES, _CODES, _QUESTIONS)}
 

@@ -26,6 +26,7 @@ from veltrix.records.brandings import BrandingStore
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 
+# Bound into the encryption, so that a token made for another purpose is not accepted here.
 _PURPOSE: Final = "combined mail"
 
 
@@ -67,11 +68,12 @@ class CombinedMails:
         mailbox = mailbox_of(person.email)
         now_ms = self.ports.clock.now_ms()
         problem = await self.deliverability.delivery_problem(organizer, mailbox)
+        # Send nothing if the address has bounced, or if all mail to it was turned off.
         if problem in (DeliveryProblem.RETURNED, DeliveryProblem.OFF):
             return
         proof = MailboxProof(organizer, person.email, now_ms + limits.COMBINED_MAIL_DAYS * limits.DAY_MS)
         token = encrypt_token(
-            proof, self.secret_key, self.ports.entropy.token(NONCE_BYTES), _PURPOSE, _PURPOSE
+            proof, self.secret_key, self.ports.entropy.token(NONCE_BYTES), owner=_PURPOSE, purpose=_PURPOSE
         )
         spec = (await self.event_cache.find(event)).event.spec
         language = await self.mailer.language(person.locale, spec, organizer, event)
@@ -80,12 +82,17 @@ class CombinedMails:
             language, branding.name or organizer, self.links.file(f"/a/{token}/tickets?lang={language}")
         )
         await self.mailer.send(
-            organizer, mailbox, "", mail, f"combined {now_ms // limits.DAY_MS}", requested_by=person.email
+            organizer,
+            mailbox,
+            name="",
+            mail=mail,
+            dedup_key=f"combined {now_ms // limits.DAY_MS}",
+            requested_by=person.email,
         )
 
     def verify(self, token: str) -> MailboxProof:
         """Decrypt a link's token. Raises `Problem` tickets_link_over if it is invalid or expired."""
-        proof = decrypt_token(token, _decoder, self.secret_key, _PURPOSE, _PURPOSE)
+        proof = decrypt_token(token, _decoder, self.secret_key, owner=_PURPOSE, purpose=_PURPOSE)
         if proof is None or proof.until_ms <= self.ports.clock.now_ms():
             raise Problem("tickets_link_over")
         return proof

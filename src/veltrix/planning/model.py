@@ -22,7 +22,7 @@ from veltrix.planning.inputs import Cost, Costs, Payment, Setup, Situation, Tls
 from veltrix.planning.results import Resource, WaitKind
 from veltrix.ports.payment_provider import RateLimit
 
-_POLL_EVERY_S: Final = 25.0  # an open form asks for the free seats: checkout_base.js
+_POLL_EVERY_S: Final = 25.0  # how often an open order form polls for free seats (checkout_base.js)
 _TARGET_TICKS: Final = 400
 """The target number of ticks for a short simulation."""
 _TICKS_PER_S_MAX: Final = 20
@@ -81,6 +81,7 @@ class Outcome:
     """The result of one simulation."""
 
     step_s: int
+    """The time between two samples in `waiting`."""
     waiting: list[float] = field(default_factory=list)
     """The number of people without an answer, at the start and after each step."""
     peak: float = 0.0
@@ -124,6 +125,8 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
         return replace(cost, http_s=0.0 if setup.has_cache else cost.http_s, decider_s=0.0)
 
     handshake = {Tls.NONE: Cost(), Tls.ECDSA: costs.ecdsa_handshake, Tls.RSA: costs.rsa_handshake}[setup.tls]
+    # Each HTTP process renders and caches the forms of each paid event once (`costs.renderings`). All
+    # visitors share that cost. A small crowd requests only some of the forms, which caps each share.
     form_cache_count = (
         0 if situation.payment is Payment.FREE else situation.events * max(1, setup.http_processes)
     )
@@ -133,6 +136,7 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
     # The measured cost of orders includes one batch commit. Each further partition needs a batch of its own.
     batches = costs.batch * ((min(situation.events, setup.partitions) - 1) / _ORDERS_PER_BATCH)
     reload = public(costs.reload)
+    # What each order costs in addition: its answers to the form's questions, and its share of batches.
     command = costs.question * situation.questions + batches
     acceptance_cost = costs.free_order if situation.payment is Payment.FREE else costs.paid_order
     order = acceptance_cost + costs.stored_order + command

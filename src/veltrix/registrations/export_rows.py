@@ -97,10 +97,10 @@ class ReadableRows:
                 for name, cell in _TRAILING_COLUMNS.items()
             ),
         ]
-        if places := place_columns(
-            spec
-        ):  # add key columns for re-importing, because the labels include dates and counts
-            cells += [_key_column("categories", "category"), *map(_key_column, places, places)]
+        # The readable labels include dates and counts, which an import cannot parse. So add columns with the
+        # raw keys of ticket types and places. A place column uses its field name as its heading.
+        if places := place_columns(spec):
+            cells += [_key_column(heading="categories", name="category"), *map(_key_column, places, places)]
         self._cells = [cell for _, cell in cells]
         self.sheet_spec = SheetSpec(
             [column for column, _ in cells], spec.time_zone, currency=spec.categories[0].currency

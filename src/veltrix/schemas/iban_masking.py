@@ -18,6 +18,8 @@ from veltrix.web.authentication import has_scope
 from veltrix.web.operations import Operation
 from veltrix.web.requests import HttpRequest, HttpResponse, Sendable
 
+# Matches a country code and check digits. Group 1 is the longest possible rest of the IBAN. It is a
+# lookahead, so that a second IBAN within that text is still found.
 _CANDIDATE: Final = re.compile(r"(?<![A-Z0-9])[A-Z]{2}[0-9]{2}(?=((?: ?[A-Z0-9]){10,30}))")
 _GROUP: Final = re.compile(r"[A-Z0-9]+")
 
@@ -44,6 +46,8 @@ def mask_ibans_in(text: str) -> str:
     copied_until = 0
     for candidate in _CANDIDATE.finditer(text):
         start = candidate.start()
+        # In "DE89 3704 0044 0532 0130 00 EUR 25", the IBAN could end after any group of characters. Take the
+        # longest text that is a valid IBAN.
         ends = [group.end() for group in _GROUP.finditer(text, start, candidate.end(1))]
         end = next((end for end in reversed(ends) if is_iban(text[start:end].replace(" ", ""))), None)
         if end is not None and start >= copied_until:

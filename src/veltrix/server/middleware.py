@@ -71,7 +71,7 @@ class Middleware:
     def try_admit(self, scope: Scope, headers: Mapping[bytes, bytes]) -> bool:
         """Return whether a request is admitted, without raising.
 
-        After False, `admit` refuses and reports it.
+        If the result is False, call `admit` to raise the error and count the refusal.
         """
         # The HTTP server sets `state` only if there are too many connections.
         is_open = not (self._state.stopping or scope.get("state"))
@@ -104,7 +104,7 @@ class Middleware:
 
         Streams opened with a link check that themselves. Requests other than GET always run to completion.
         """
-        # `still` is an optional callback that checks whether the caller is still authorized.
+        # `recheck_access` is an optional callback that checks whether the caller is still authorized.
         reauthorize = request.recheck_access
         if reauthorize is None and request.key is not None:
             reauthorize = partial(self.identify, request, operation)

@@ -24,40 +24,46 @@ from tests.support.clock import VALID_FROM, VALID_UNTIL
 
 @dataclass
 class MailServer:
-    """An SMTP handler that records accepted mails and injects faults.
-
-    `answers` maps a step (MAIL, RCPT, DATA) to a reply that replaces success, after `free_per_connection`
-    mails on a connection. The connection is aborted at the step named by `drop`, and waits for `release` at
-    the step named by `hang`. `mute` stores a mail but delays the reply until `release`. `closes` closes the
-    connection after each mail.
-
-    `withheld` lists extensions not to advertise, and `tokens` the valid OAuth tokens. `options` and `hello`
-    record the last MAIL options and EHLO name.
-    """
+    """An SMTP handler that records accepted mails and injects faults at the steps MAIL, RCPT and DATA."""
 
     accepted: list[tuple[str, list[str], bytes, dict[str, Any]]] = field(default_factory=list)
+    """Each accepted mail as (sender, recipients, content, whether TLS and a login were used)."""
     answers: dict[str, str] = field(default_factory=dict)
+    """The replies to send instead of success, by step."""
     drop: str = ""
+    """The step at which to abort the connection."""
     hang: str = ""
+    """The step at which to wait for `release`."""
     mute: bool = False
+    """Whether to store a mail but delay the reply until `release`."""
     closes: bool = False
+    """Whether to close the connection after each mail."""
     pipelining: bool = True
     withheld: frozenset[str] = frozenset()
+    """The SMTP extensions not to advertise."""
     options: list[str] = field(default_factory=list)
+    """The options of the last MAIL command."""
     release: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set by the test to end the wait caused by `hang` or `mute`."""
     reached: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set by the server when that wait begins."""
     hello: str = ""
+    """The name in the last EHLO command."""
     connections: int = 0
     port: int = 0
     tokens: list[str] = field(default_factory=list)
+    """The valid OAuth tokens."""
     free_per_connection: int = 0
+    """The number of mails that a connection accepts before `answers` applies."""
     per_connection: Counter[SMTP] = field(default_factory=Counter)
+    """The number of mails accepted on each connection."""
     transports: list[asyncio.BaseTransport] = field(default_factory=list)
 
     async def handle_EHLO(  # noqa: N802 - aiosmtpd looks for this name
         self, server: SMTP, session: Session, envelope: Envelope, hostname: str, responses: list[str]
     ) -> list[str]:
         session.host_name = self.hello = hostname
+        # Each line is "250-" followed by an extension and its parameters.
         offered = [line for line in responses if line[4:].split()[0] not in self.withheld]
         return [*offered[:-1], "250-PIPELINING", offered[-1]] if self.pipelining else offered
 

@@ -1,4 +1,7 @@
-"""Random recurrence rules of all kinds that the API accepts."""
+"""Random recurrence rules (RFC 5545) of all kinds that the API accepts.
+
+An option that is listed twice is chosen twice as often.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ def random_start(rng):
 
 
 def random_rule(rng, first):
-    """Return a random valid recurrence rule without an end."""
+    """Return a random valid recurrence rule without an end, for a series that starts at `first`."""
 
     def random_subset(values):
         return ",".join(map(str, rng.sample(list(values), rng.choice([1, 1, 2, 3]))))
@@ -45,14 +48,16 @@ def random_rule(rng, first):
         ]
     )
     weekly = f"WEEKLY;BYDAY={weekdays};WKST={rng.choice(WEEKDAY_CODES)}"
-    daily = rng.choice(["DAILY", f"DAILY;BYDAY={weekdays}", "WEEKLY", "YEARLY"])
+    simple = rng.choice(["DAILY", f"DAILY;BYDAY={weekdays}", "WEEKLY", "YEARLY"])
     yearly = f"YEARLY;BYMONTH={random_subset((1, 3, 7, 12))}{in_month}"
-    kind = rng.choice([daily, weekly, f"MONTHLY{in_month}", f"MONTHLY{in_month}", yearly])
+    kind = rng.choice([simple, weekly, f"MONTHLY{in_month}", f"MONTHLY{in_month}", yearly])
     rule = f"FREQ={kind}{rng.choice(['', '', ';INTERVAL=1', ';INTERVAL=2', ';INTERVAL=5'])}"
     return rule if parse_rule(rule, datetime.fromisoformat(first), ZONE) else random_rule(rng, first)
 
 
 def starts_of(calendar):
-    """Validate a stored recurrence, and return its local start times."""
+    """Validate a stored recurrence, and return its local start times (four months of them if endless)."""
     assert list(validate_recurrence(calendar, ZONE)) == [], calendar
-    return [f"{start:%Y-%m-%dT%H:%M}" for start in expand_recurrence(calendar, ZONE, NOW, 122)]
+    return [
+        f"{start:%Y-%m-%dT%H:%M}" for start in expand_recurrence(calendar, ZONE, after=NOW, ahead_days=122)
+    ]

@@ -1,8 +1,9 @@
 """Tests that the accounts stay correct on a cluster whose processes are killed at random.
 
 A story is a sequence of orders, payments and refunds that is checked against accounting invariants. Its seed
-determines the event's setup. For each kind of `Moment`, `gaps` gives the minimum and maximum number of
-occurrences between two kills.
+determines the event's setup. A process can be killed at three kinds of `Moment`: during a request, during a
+job, or while it waits for the payment provider. In `gaps`, `Moment.REQUEST: (3, 7)` means a kill every three
+to seven requests.
 """
 
 import asyncio
@@ -19,41 +20,73 @@ from tests.support.money_stories.story import Story, play
 RANDOM_SEEDS = range(101, 121)
 
 
-def step(action, *choices):
-    """Return a step whose `choices` replace, in order, the action's random choices (order, ticket, yes/no
-    options).
+def step(action, **choices):
+    """Return a step whose `choices` replace the action's random choices.
+
+    Only the sequence of the values matters; the keywords are for the reader. An order is identified by its
+    label, such as "Ada, at date 1,", and "std" is the standard ticket type.
     """
-    return Step(action, tuple(map(str, choices)))
+    return Step(action, tuple(map(str, choices.values())))
 
 
 SCRIPTS = {
     15: [  # a series: a refund to the card after a rebooking
-        step("order", "Ada", 1, "std, std", "online", False, False),
-        step("pay_online", "Ada, at date 1,", False),
-        step("rebook", False, "Ada, at date 1,", "date 2"),
-        step("cancel", False, "Ada, at date 2,", False, "std"),
+        step(
+            "order",
+            buyer="Ada",
+            date_count=1,
+            tickets="std, std",
+            method="online",
+            with_invoice=False,
+            with_code=False,
+        ),
+        step("pay_online", order="Ada, at date 1,", abandons_page=False),
+        step("rebook", by_organizer=False, order="Ada, at date 1,", target="date 2"),
+        step("cancel", by_organizer=False, order="Ada, at date 2,", whole_order=False, ticket="std"),
     ],
     2: [  # an invoice, a ticket transfer, and half of the price in a refund file
-        step("order", "Ada", "std, std", "transfer", True, False),
-        step("pay_by_bank", False, "Ada, at the event,", "all", False, False),
-        step("transfer", False, False, "Ada, at the event,", "one seat", "std", "Bob"),
-        step("cancel", False, "Ada, at the event,"),
-        step("make_refund_file", "the event", True),
-        step("finish_refund_file", "file", False),
+        step("order", buyer="Ada", tickets="std, std", method="transfer", with_invoice=True, with_code=False),
+        step(
+            "pay_by_bank",
+            even_if_not_due=False,
+            order="Ada, at the event,",
+            amount="all",
+            joint_account=False,
+            full_statement=False,
+        ),
+        step(
+            "transfer",
+            even_if_cancelled=False,
+            by_organizer=False,
+            order="Ada, at the event,",
+            what="one seat",
+            ticket="std",
+            to="Bob",
+        ),
+        step("cancel", by_organizer=False, order="Ada, at the event,"),
+        step("make_refund_file", event="the event", upload=True),
+        step("finish_refund_file", file="file", skip_upload=False),
     ],
     5: [  # two payers, and a refund that fails and is retried
-        step("order", "Ada", "std", "online", False, False),
-        step("pay_online", "Ada, at the event,", False),
-        step("transfer", False, False, "Ada, at the event,", "all tickets", "Bob"),
-        step("buy_parking", "Bob, at the event,"),
-        step("cancel", False, "Bob, at the event,", True),
-        step("fail_refund", "Bob"),
-        step("handle_failed_refund", "Bob", False),
+        step("order", buyer="Ada", tickets="std", method="online", with_invoice=False, with_code=False),
+        step("pay_online", order="Ada, at the event,", abandons_page=False),
+        step(
+            "transfer",
+            even_if_cancelled=False,
+            by_organizer=False,
+            order="Ada, at the event,",
+            what="all tickets",
+            to="Bob",
+        ),
+        step("buy_parking", order="Bob, at the event,"),
+        step("cancel", by_organizer=False, order="Bob, at the event,", whole_order=True),
+        step("fail_refund", payer="Bob"),
+        step("handle_failed_refund", payer="Bob", pay_another_way=False),
     ],
     22: [  # a course: one payment and one cancellation in several partitions
-        step("order", "Ada", "std", "online", False),
-        step("pay_online", "Ada, at date 1,", False),
-        step("cancel", False, "Ada, at date 1,"),
+        step("order", buyer="Ada", tickets="std", method="online", with_invoice=False),
+        step("pay_online", order="Ada, at date 1,", abandons_page=False),
+        step("cancel", by_organizer=False, order="Ada, at date 1,"),
     ],
 }
 """Fixed steps by seed.

@@ -12,6 +12,7 @@ from tests.support.browser import OPTIONS, chromium
 from tests.support.engines import free_port, running
 from tests.support.platform import fast_settings, order_body, running_platform
 
+# JavaScript that makes a script's timers run 50 times faster.
 FAST_TIMERS = b"const setTimeout = (run, ms, ...args) => window.setTimeout(run, ms / 50, ...args);\n"
 SUBMIT_FORM = b"""
 form.elements.namedItem("name").value = "Ada";
@@ -38,7 +39,8 @@ new MutationObserver(report).observe(document.body, { childList: true, subtree: 
 class FlakyProxy:
     """An ASGI wrapper that counts requests and appends `script` to the pages' scripts.
 
-    It responds with 502 to the first `refusals` requests for each live update path.
+    It responds with 502 to the first `refusals` requests for each live update path, and to the first
+    poll for a queued order's decision.
     """
 
     def __init__(self, platform, refusals, script=b""):
@@ -57,15 +59,18 @@ class FlakyProxy:
         async with self._request_arrived:
             self._request_arrived.notify_all()
         is_live = path.endswith("/stream") or path.startswith("/seats/")
-        refusals = self.refusals if is_live else int(path.startswith("/v1/decisions/"))
+        poll_refusals = 1 if path.startswith("/v1/decisions/") else 0
+        refusals = self.refusals if is_live else poll_refusals
         if self.request_counts[request_line] <= refusals:
             await send({"type": "http.response.start", "status": 502, "headers": []})
             await send({"type": "http.response.body", "body": b"Bad gateway"})
         elif (
             path.startswith("/assets/")
             and path.endswith(".js")
+            # Patch only the page's main script, not these auxiliary ones.
             and not any(name in path for name in ("address", "kit"))
         ):
+            # Request the script uncompressed, so that text can be added to it.
             request_headers = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
             await self.platform.service.app(
                 scope | {"headers": request_headers}, receive, self._with_script(send)

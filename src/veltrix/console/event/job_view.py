@@ -42,8 +42,8 @@ class JobKind:
 
 
 JOB_KINDS: Final = {
-    "action": JobKind("meant"),
-    "import": JobKind("accepted", reads_file=True),
+    "action": JobKind(planned="meant"),
+    "import": JobKind(planned="accepted", reads_file=True),
     "export": JobKind(),
     "invoice_books": JobKind(),
 }
@@ -64,7 +64,7 @@ class JobView:
     notable: Sequence[ReportRow]
     """The report rows that need attention."""
     planned: Sequence[ReportRow]
-    """The remaining rows of a preview."""
+    """The preview's other rows, which the job will process as requested."""
     has_more: bool
     begin: str
     """The label of the start button; empty if the job would change nothing."""
@@ -101,6 +101,7 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
     notable_page = planned_page = ReportPage([], None)
     unusual_results = sorted(job.counts.keys() - _SUCCESS_RESULTS)
     if is_preview or (unusual_results and job.begun and job.status in _ENDED_STATUSES):
+        # The filter value `EXPLAINED` also selects successful rows that have an explanation.
         results = ",".join([*unusual_results, EXPLAINED])
         notable_page = await visitor.api.read(ReportPage, path, result=results, limit=_ROWS_SHOWN)
     if is_preview and kind.planned:

@@ -58,8 +58,9 @@ async def start_accounting_export(visitor: Visitor, fields: Fields) -> HttpRespo
             is_in_month(payment.day, payment.created_at, month) for payment in unmatched_payments
         ):
             unmatched_note = visitor.text["invoices"]["open_questions"].format(count=count)
+            # `name` selects the dialog's text, and `who` fills its placeholder. No attendees are affected.
             return ask_confirmation(
-                visitor, None, fields, "books_with_questions", people=0, who=unmatched_note
+                visitor, event=None, fields=fields, name="books_with_questions", people=0, who=unmatched_note
             )
         # The field `sure` lists the confirmations that the member has already given.
         if month < f"{present_month(visitor):%Y-%m}" and "books_without_statement" not in fields.get(
@@ -69,9 +70,9 @@ async def start_accounting_export(visitor: Visitor, fields: Fields) -> HttpRespo
             if account and not (account.test or account.reads_balance):
                 return ask_confirmation(
                     visitor,
-                    None,
-                    fields,
-                    "books_without_statement",
+                    event=None,
+                    fields=fields,
+                    name="books_without_statement",
                     people=0,
                     who=account.provider.capitalize(),
                 )
@@ -95,6 +96,7 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
     return visitor.page(
         "books.html",
         problem,
+        # The template reads its texts about invoices (or receipts) from `i`.
         i=document_words(visitor, receipts=await writes_receipts(visitor)),
         fields={"month": f"{chosen:%Y-%m}"},
         months=[

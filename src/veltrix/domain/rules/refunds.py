@@ -6,7 +6,8 @@ refunded (`SENDING`). A `Position` identifies such an amount by payment, pot and
 
 Refunds by payment provider, bank file and cash share one life cycle: owed, sending, sent. If a refund fails,
 even after it was sent, the money is owed again until the organizer acts. The functions modify `after`, the
-new version of the registration, whose `seats` field holds the tickets.
+new version of the registration, whose `seats` field holds the tickets. `settle` recomputes its account from
+the tickets, and so runs before amounts are read and after each change.
 """
 
 from __future__ import annotations
@@ -87,16 +88,19 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
     registration = find_for_bookkeeping(context, body.registration, detail)
     if isinstance(registration, StepResult):
         return registration
+    # `elsewhere` only records that the organizer has refunded money that was paid outside Veltrix.
     if registration.payment is UNSET and not body.elsewhere:
         return accepted()
     event = context.event
     after = next_version(context, registration)
     settle(event, after)
     is_cancelled = event.status is EventStatus.CANCELLED
+    # For a cancelled event, a refund can be limited to the days since `from_day` or to `unused` tickets.
     if body.from_day is not UNSET and not (is_cancelled and event.spec.day(body.from_day)):
         return refused(Refusal.PAYMENT_REFUSED, f"{body.from_day!r} is no day of a cancelled event")
     if body.unused and not is_cancelled:
         return refused(Refusal.PAYMENT_REFUSED, "the event is not cancelled")
+    # Older versions of the rules refund a cancelled event only in full.
     if is_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):
         body = replace(body, percent=UNSET)
     tickets_before = after.seats
@@ -113,6 +117,7 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
 
 
 def apply_decision(event: Event, after: Registration, decision: ReturnMoney) -> None:
+    """Change the tickets and the account of `after` as `decide_refund` describes."""
     if decision.elsewhere:
         mark_refunded_elsewhere(event, after)
     elif decision.from_day:
@@ -171,6 +176,7 @@ def refund_day(context: Context, body: RefundDay) -> StepResult:
     settle(event, after)
     payment = after.payment
     assert payment is not UNSET, "only registrations with payment terms get reductions"
+    # The mail about the cancelled day announces this online refund, so it needs no mail of its own.
     announced_minor = (payment.announced_minor or 0) + max(0, _owed_online_minor(after) - owed_before_minor)
     after.payment = replace(
         payment,

@@ -86,8 +86,8 @@ class RefundDestinationOut(msgspec.Struct):
 
     account: BankAccountOut | None
     amount_minor: int
-    paid_from: list[BankAccountOut]
-    other_account: bool
+    paid_from: list[BankAccountOut]  # the accounts that paid, if the refund goes to another one
+    other_account: bool  # whether the refund goes to an account that is not known to have paid
     file: str | None
     outdated: bool
 
@@ -98,7 +98,7 @@ class RefundAccountOut(msgspec.Struct):
     the first."""
 
     account: BankAccountOut | None
-    paid_from: list[BankAccountOut]
+    paid_from: list[BankAccountOut]  # the accounts that paid, if the refund goes to another one
     refunds: list[RefundDestinationOut]
 
 
@@ -116,13 +116,13 @@ class TransferRefund(msgspec.Struct):
     file: str | None
     file_event: str | None
     date_count: int
-    order: str
-    previous_holder: bool
-    unknown_payer: bool
-    other_account: bool
-    paid_from: list[BankAccountOut]
+    order: str  # the id of the payer's order
+    previous_holder: bool  # whether the payer has since transferred the tickets to somebody else
+    unknown_payer: bool  # if true, `name` and `order` are those of the current ticket holder
+    other_account: bool  # whether the refund goes to an account that is not known to have paid
+    paid_from: list[BankAccountOut]  # the accounts that paid, if the refund goes to another one
     unconfirmed: bool
-    obstacle: RefundObstacle | None
+    obstacle: RefundObstacle | None  # why the refund cannot go into a file
 
 
 class TransferRefundPage(msgspec.Struct):

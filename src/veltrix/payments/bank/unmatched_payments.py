@@ -85,36 +85,40 @@ class BankPayerDetails(msgspec.Struct, frozen=True):
 
 
 class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
-    """A payment that awaits review. Its record belongs to one event, or to none if the event is unknown.
-
-    - `suggestion`: the proposed allocation, matched `by` reference, name or amount.
-    - `keys`: the ids of the keys that encrypt `payer`, in order.
-    - `decided`: the organizer's allocation, while it is being recorded.
-    - `elsewhere`: the payment is also for another event, so it may be recorded in part.
-    - `events`, `orders`: what the payment's references point to.
-    - `payment_key`: the key of its `SeenPayment`; empty up to release 0.7.0.
-    - `reversal`: the id of the command that removes this amount from the registration `taken_from`. The
-      question is visible only once that command is accepted.
-    - `refund`: the refund that the payment seems to return.
-    """
+    """A payment that awaits review. Its record belongs to one event, or to none if the event is unknown."""
 
     reason: Reason
     amount_minor: int
     currency: str
     day: str = ""
     suggestion: list[Part] = []
+    """The proposed split of the amount among registrations."""
     by: str = ""
+    """How the suggestion was found: by reference, name or amount."""
     keys: list[str] = []
+    """The ids of the keys that encrypt `payer`, in order."""
     payer: bytes = b""
+    """The encrypted `BankPayerDetails`."""
     decided: list[Part] = []
+    """The split that the organizer chose, kept while it is being recorded."""
     accept_less: bool = False
+    """Whether the organizer waives the amount that remains unpaid."""
     elsewhere: bool = False
+    """Whether the payment is also for another event, so that it may be recorded in part."""
     events: list[str] = []
+    """The events that the payment's references point to."""
     payment_key: str = ""
+    """The key of the payment's `SeenPayment`; empty up to release 0.7.0."""
     reversal: str = ""
+    """The id of the command that removes this amount from the registration `taken_from`.
+
+    The question is visible only once that command is accepted.
+    """
     taken_from: str = ""
     orders: list[str] = []
+    """The orders that the payment's references point to."""
     refund: SentRefund | None = None
+    """The refund that this payment seems to return to the organizer."""
 
     @property
     def shown_reason(self) -> Reason:
@@ -122,22 +126,20 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """The stored outcome of a question.
-
-    - `events`: the events for which the payment is settled; None for all.
-    - `legacy`: the question had no `payment_key`, or a release up to 0.7.0 stored an empty answer.
-    - `recorded`: the answer recorded the money.
-    - `dismissed`: the money is not recorded anywhere.
-    - `reversed_key`: the `payment_key`, if the payment had been reversed.
-    - `refund`: the refund that the payment returned.
-    """
+    """The stored outcome of a question."""
 
     events: frozenset[str] | None
+    """The events for which the payment is settled; None for all."""
     legacy: bool = False
+    """Whether the question had no `payment_key`, or a release up to 0.7.0 stored an empty answer."""
     dismissed: bool = False
+    """Whether the money is not recorded anywhere."""
     reversed_key: str = ""
+    """The question's `payment_key`, if the payment had been reversed."""
     recorded: bool = False
+    """Whether this answer recorded the money."""
     refund: SentRefund | None = None
+    """The refund that the payment returned."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,7 @@
 """Constructs the organizers' to-do list ("tasks") and its notifications.
 
-The `...Causes` objects find the conditions that need the organizer's attention.
+Two finders detect what needs the organizer's attention: one for the whole organization, such as failing
+mail, and one for each event. `TaskList` combines their results.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from veltrix.tasks.task_list import TaskList
 class TaskParts:
     """The organizers' to-do list and its API.
 
-    `notifier` is None without the console, to which its mails link.
+    `notifier` is None if the organizers' web console is disabled, because its mails link to console pages.
     """
 
     def __init__(

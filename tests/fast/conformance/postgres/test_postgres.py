@@ -34,20 +34,20 @@ async def test_password_is_hidden_and_invalid_host_is_rejected():
 @pytest.mark.parametrize(
     ("state", "writing", "reading"),
     [
-        ("VX001", Fenced, Fenced),
+        ("VX001", Fenced, Fenced),  # another process has taken over
         ("VX002", Rejected, Rejected),
         ("VX003", Mismatch, Mismatch),
-        ("22021", Rejected, Rejected),
-        ("23505", Rejected, Rejected),
-        ("40P01", Unavailable, Unavailable),
-        ("42501", Mismatch, Mismatch),
-        ("42P01", Mismatch, Mismatch),
-        ("53300", Unavailable, Unavailable),
-        ("55P03", Unavailable, Unavailable),
-        ("25006", Unavailable, Unavailable),
-        ("57014", OutcomeUnknown, Unavailable),
-        ("57P01", OutcomeUnknown, Unavailable),
-        ("08006", OutcomeUnknown, Unavailable),
+        ("22021", Rejected, Rejected),  # invalid character
+        ("23505", Rejected, Rejected),  # unique violation
+        ("40P01", Unavailable, Unavailable),  # deadlock
+        ("42501", Mismatch, Mismatch),  # insufficient privilege
+        ("42P01", Mismatch, Mismatch),  # undefined table
+        ("53300", Unavailable, Unavailable),  # too many connections
+        ("55P03", Unavailable, Unavailable),  # lock not available
+        ("25006", Unavailable, Unavailable),  # read-only transaction, as on a standby
+        ("57014", OutcomeUnknown, Unavailable),  # query cancelled
+        ("57P01", OutcomeUnknown, Unavailable),  # server shutdown
+        ("08006", OutcomeUnknown, Unavailable),  # connection failure
     ],
 )
 def test_sqlstate_maps_to_port_error(state: str, writing: type[PortError], reading: type[PortError]):

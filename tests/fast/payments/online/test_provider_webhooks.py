@@ -75,12 +75,14 @@ async def test_poll_of_a_paid_payment_is_postponed_while_throttled(monkeypatch):
         provider.pay(payment)
         await platform.public.get(f"/r/{link}/paid")
         payments = platform.service.features.online_payments
+        # Run the payment's pending background work first.
         await payments.advance(await payments.records.get("acme", payment))
         monkeypatch.setattr(ProviderThrottle, "wait_s", 600)
         wall_clock.freeze()
         await send_payment_webhook(platform, payment)
         record = await payments.records.get("acme", payment)
-        assert (record.document.due_ms - platform.clock.now_ms(), record.value.looked_ms) == (600_000, 0)
+        assert record.document.due_ms - platform.clock.now_ms() == 600_000
+        assert record.value.looked_ms == 0  # the webhook reset the time of the last poll, and none followed
 
 
 @pytest.mark.parametrize(
@@ -89,7 +91,8 @@ async def test_poll_of_a_paid_payment_is_postponed_while_throttled(monkeypatch):
 async def test_webhook_skips_verification_only_for_the_known_mollie_id(name, suffix, checks):
     """`checks` counts the calls that ask the provider's adapter to identify the webhook.
 
-    An unknown Mollie id needs a lookup, and Stripe always needs its signature check.
+    A `suffix` makes the webhook's payment id unknown. An unknown Mollie id needs a lookup, and Stripe always
+    needs its signature check.
     """
     provider = SimulatedProvider()
     async with running_platform(payment_providers={name: provider}) as platform:
@@ -99,9 +102,9 @@ async def test_webhook_skips_verification_only_for_the_known_mollie_id(name, suf
         payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
         provider.noticed = AsyncMock(return_value=payment)
-        (page,) = provider.pages
+        (provider_id,) = provider.pages
         await platform.public.post(
-            f"/payment-notices/{name}/acme?payment={payment}", data={"id": page + suffix}
+            f"/payment-notices/{name}/acme?payment={payment}", data={"id": provider_id + suffix}
         )
         await wait_for_status(platform, registration, "confirmed")
         assert provider.noticed.await_count == checks

@@ -2,6 +2,9 @@
 
 The simulator must detect each one. A mutant has a name, the invariant it breaks, source patches, and a
 pattern for the expected error (`complaint`). "Key" means the request's idempotency key.
+
+A patch is (module, old text, new text). `faults` are the failures to inject, and a `rare` bug needs more runs
+than the test suite can afford.
 """
 
 from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
@@ -27,6 +30,7 @@ MUTANTS = (
         complaint="was acknowledged at",
     ),
     Mutant(
+        # An append with an unknown outcome is reported as successful.
         "an unknown append taken for done",
         "an acknowledged command is durable",
         (
@@ -42,6 +46,7 @@ MUTANTS = (
         faults=("log_ambiguous",),
     ),
     Mutant(
+        # A request that is rejected because of overload still reaches the log.
         "shed request still appended",
         "what was turned away was not appended",
         (
@@ -66,6 +71,7 @@ MUTANTS = (
         complaint="was turned away",
     ),
     Mutant(
+        # Generated keys come from a counter, which starts again after a restart.
         "ids not unique across restarts",
         "two requests without a key are two requests",
         (
@@ -81,6 +87,7 @@ MUTANTS = (
         faults=("restart",),
     ),
     Mutant(
+        # A check-in's id depends on the time, so a retry counts as a second scan.
         "a scan sent again taken for another scan",
         "same request twice, same answer, no second effect",
         (
@@ -93,6 +100,7 @@ MUTANTS = (
         complaint="and let somebody in or out|not by itself",
     ),
     Mutant(
+        # The count of free seats names a log offset one before the offset at which it was taken.
         "seats told as of another command",
         "seats left are said with the offset that they are as of",
         (
@@ -105,6 +113,7 @@ MUTANTS = (
         complaint="as of .*: told",
     ),
     Mutant(
+        # A decision goes to any waiting request with the same key, even one with a different body.
         "a reply handed to whoever uses the key",
         "a used key is good for the same request and for no other",
         (

@@ -69,6 +69,8 @@ def detect_table(rows: list[list[str]], currency: str, chosen: Mapping[str, str]
     else:
         # No heading was recognized. Skip the first non-empty row if it looks like a heading.
         start = next((index for index, row in enumerate(rows, 1) if row and _may_be_heading(row)), 0)
+        # `start` is now the index after the first possible heading. Reset it if any content precedes that
+        # row.
         start = start if not any(rows[: max(start - 1, 0)]) else 0
         table = StatementTable(rows, start, bank_columns.guess_columns([row for row in rows[start:] if row]))
     if chosen:
@@ -99,6 +101,7 @@ def _earlier_tables(table: StatementTable) -> Iterator[IgnoredRow]:
     for number, row in enumerate(table.rows[: max(table.start - 1, 0)], start=1):
         text = _join_cells(row, range(len(row)))
         if not text or bank_columns.heading_score(row):
+            # A blank row ends a table, and a heading without digits begins one.
             is_in_table = bool(text) and not any(map(str.isdigit, text))
         elif is_in_table:
             yield IgnoredRow(number, IgnoreReason.UNREADABLE, text)
@@ -141,6 +144,8 @@ class _RowParser:
         self._has_signed_amounts = any((amount := self._amount(row)) and amount.value < 0 for row in rows)
         self._recognized_columns = {index for columns in indexes.values() for index in columns}
         self._text_and_balance_columns = {*indexes[StatementField.TEXT], *indexes[StatementField.BALANCE]}
+        # Earlier releases identified a row by a key built from these columns. Computing that key too reveals
+        # the payments that those releases have already imported.
         self._old_key_columns = [
             index for index, cell in enumerate(table.heading) if not _is_legacy_balance_heading(cell)
         ]
