@@ -2,6 +2,8 @@
 
 The API and the CLI use `NotificationPorts` to manage webhook endpoints, mail templates and suppressed
 addresses, and to read deliveries. The notification service uses `NotificationStores` to send.
+
+"outreach" is the stored name of the notification settings.
 """
 
 from __future__ import annotations
@@ -53,6 +55,7 @@ async def open_notification_ports(config: Config) -> AsyncIterator[NotificationP
             from veltrix.adapters.postgres import PostgresNotices, PostgresTables
             from veltrix.app.engines import REGISTRATION_ROLE, open_postgres, shared_signer
 
+            # "veltrix-telling" is the name under which these connections appear in PostgreSQL.
             postgres = await open_postgres(config, "veltrix-telling", REGISTRATION_ROLE, stack)
             signer = shared_signer(config)
             store = SqlNotificationSettings(PostgresTables(postgres))
@@ -64,7 +67,9 @@ async def open_notification_ports(config: Config) -> AsyncIterator[NotificationP
             stack.push_async_callback(store.close)
             notices = await SqliteNotices.open(config.data.directory / "notices.db")
             stack.push_async_callback(notices.close)
-        yield notification_ports_of(config, notification_config(config, None, signer), store, notices, stack)
+        yield notification_ports_of(
+            config, notification_config(config, port=None, signer=signer), store, notices, stack
+        )
 
 
 def poster_of(config: Config) -> WebhookPoster:
@@ -102,13 +107,13 @@ def notification_ports_of(
     servers = mail_servers_of(config, stack)
     return NotificationPorts(
         notification_settings,
-        notices,
-        destinations,
-        secret_key(config),
-        previews,
-        notices,
-        servers,
-        settings.mail_budget,
+        deliveries=notices,
+        destinations=destinations,
+        secret_key=secret_key(config),
+        previews=previews,
+        action_progress=notices,
+        mail_servers=servers,
+        mail_budget=settings.mail_budget,
     )
 
 
@@ -123,4 +128,11 @@ def notification_stores_of(
     poster = poster_of(config)
     stack.push_async_callback(poster.close)
     router = MailRouter(accounts, mail_servers_of(config, stack), notices)
-    return NotificationStores(notification_settings, notices, notices, poster, secret_key(config), router)
+    return NotificationStores(
+        notification_settings,
+        deliveries=notices,
+        action_executor=notices,
+        webhook_transport=poster,
+        secret_key=secret_key(config),
+        router=router,
+    )

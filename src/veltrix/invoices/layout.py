@@ -56,6 +56,8 @@ class _InvoiceLayout:
     def __init__(self, invoice: Invoice, content: InvoiceTexts) -> None:
         self._invoice = invoice
         self._content = content
+        # An issued invoice must never change, so it stores its country's conventions for addresses, numbers
+        # and labels. Invoices of releases up to 0.7.0 have none, and keep the German ones.
         self._conventions = content.conventions or InvoiceConventions(
             _lines_until_0_7(content.seller), _lines_until_0_7(content.buyer)
         )
@@ -76,6 +78,7 @@ class _InvoiceLayout:
         invoice, content, words = self._invoice, self._content, self._words
         kind = kind_of(invoice, content, invoice.language)
         abroad = content.buyer.country != content.seller.country
+        # Invoices of releases up to 0.5 have no stored branding (`look`), and omit the seller's country.
         seller = self._address(
             content.seller, self._conventions.seller_lines, with_country=abroad and content.look is not None
         )

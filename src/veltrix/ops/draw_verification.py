@@ -1,5 +1,8 @@
 """Verifies a draw (ticket lottery) offline by repeating it from its published proof, list and results.
 
+The server commits to a secret in advance. The draw's seed combines that secret, the hash of the entry list,
+and normally one round (a signed random value) of the public randomness beacon drand.
+
 `docs/api/draw-protocol.md` describes the files and the checks. The `_*_fault` functions return an error
 message, or an empty string if the check passes.
 """
@@ -29,9 +32,11 @@ from veltrix.schemas.draw_weaknesses import Weakness, late_ms, time_ms, weakness
 from veltrix.schemas.registration_requests import parse_instant
 
 _ENTRY: Final = re.compile(r"[0-9a-f]{64}")
+# One number of seats for each capacity pool, such as "2,0".
 _SEATS: Final = r"(?:0|[1-9][0-9]{0,8})(?:,(?:0|[1-9][0-9]{0,8}))*"
 _LIST_LINE: Final = re.compile(rf"{_ENTRY.pattern}(?: {_SEATS})?|(?:removed|seats|outside) {_SEATS}")
 _RESULT_LINE: Final = re.compile(rf"{_ENTRY.pattern} (?:{'|'.join(EntryOutcome)})")
+# The short form of an entry id, such as "7KQ4-9XWD".
 _SHORT_ENTRY: Final = re.compile(r"([0-9A-HJKMNP-TV-Z]{4})[- ]?([0-9A-HJKMNP-TV-Z]{4})")
 _LOOKALIKES: Final = str.maketrans("OIL", "011")
 """Corrects letters that people type for similar digits in a short entry id."""
@@ -43,11 +48,11 @@ class UnusableInput(Exception):
 
 
 class Check(StrEnum):
-    COMMITMENT = "commitment"
-    LIST = "list"
-    ROUND = "round"
-    SIGNATURE = "signature"
-    WINNERS = "winners"
+    COMMITMENT = "commitment"  # the revealed secret is the one that the server committed to
+    LIST = "list"  # the entry list is well-formed and has the published hash
+    ROUND = "round"  # the beacon round is the one that the protocol prescribes
+    SIGNATURE = "signature"  # the beacon has signed that round
+    WINNERS = "winners"  # repeating the draw gives the published results
 
 
 @dataclass(slots=True)
@@ -58,6 +63,7 @@ class Verification:
     failures: dict[Check, str] = field(default_factory=dict)
     """The reason for each failed check."""
     weaknesses: list[Weakness] = field(default_factory=list)
+    """Reasons to trust the draw less that fail no check, such as a draw without a beacon."""
     late_ms: int = 0
     """How long after the announced closing time the list and the beacon round became final."""
     seed: str | None = None

@@ -22,6 +22,7 @@ from veltrix.registrations.event_totals import HOUR_MS
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.operations import ORGANIZER, Operation
 
+# The search index's names for the four numbers of `TicketTotals`, in field order.
 _TICKET_COUNTERS: Final = ("taken", "waiting", "checked_in", "with_ticket")
 
 
@@ -45,16 +46,16 @@ class PaymentTotals(msgspec.Struct):
     currency: str
     paid_minor: int
     due_minor: int
-    refund_minor: int
+    refund_minor: int  # still to be refunded
     registrations: dict[str, int]
     received: dict[str, int]
     returned_minor: int
     returnable_minor: int
     payers: int
     fee_minor: int
-    undecided_minor: int
-    charged_back_minor: int
-    withdrawn_minor: int
+    undecided_minor: int  # the part of `refund_minor` that the organizer has yet to refund or retain
+    charged_back_minor: int  # the payments that have been offset against chargebacks
+    withdrawn_minor: int  # what banks have taken back in chargebacks
 
 
 class HourTotal(msgspec.Struct):
@@ -78,7 +79,7 @@ class DrawTotals(msgspec.Struct):
     """The entries of an event's draw."""
 
     has_entries: bool
-    requested: dict[str, int]
+    requested: dict[str, int]  # the tickets that undecided lottery entries ask for, by ticket type
 
 
 class EventSummary(msgspec.Struct):
@@ -94,11 +95,11 @@ class EventSummary(msgspec.Struct):
     hours: list[HourTotal]
     tags: dict[str, int]
     returned_mails: int
-    registered_twice: int
-    suspicious_orders: int
+    registered_twice: int  # probable duplicates
+    suspicious_orders: int  # unpaid orders from a network or mailbox that has many
     suspicious_seats: int
     suspicious_groups: list[SuspiciousOrders]
-    turned_away: int
+    turned_away: int  # orders refused because their network or mailbox had too many unpaid tickets
     has_invitations: bool = False
     draw: DrawTotals | UnsetType = UNSET
 

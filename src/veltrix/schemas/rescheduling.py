@@ -16,10 +16,10 @@ class RescheduleBody(msgspec.Struct, forbid_unknown_fields=True):
     """The new time of an event, and what it means for people who have registered."""
 
     starts_at: Local
-    ends_at: Local | None = None
-    revalidate_tickets: bool = False
-    full_refund: bool = True
-    reopen: bool = True
+    ends_at: Local | None = None  # by default, the event keeps its length
+    revalidate_tickets: bool = False  # make checked-in tickets valid again
+    full_refund: bool = True  # let buyers cancel for a full refund, for two weeks or until the start
+    reopen: bool = True  # reopen sales if the event has already ended
     notify: bool = True
     change_note: Annotated[str, Meta(max_length=limits.CHANGE_NOTE_MAX_CHARS)] = ""
 
@@ -30,14 +30,14 @@ class RescheduleImpact(msgspec.Struct):
     event: EventOut
     days: int = 0
     slots: int = 0
-    bookings: int = 0
+    bookings: int = 0  # tickets and add-ons in the moved time slots
     sale_deadlines: int = 0
     payment_deadlines: int = 0
     cancellation_deadlines: int = 0
     reminders: int = 0
-    helper_links: int = 0
+    helper_links: int = 0  # links of check-in staff that get a new expiry
     wallet_passes: int = 0
-    calendars: int = 0
-    people: int = 0
-    used_tickets: int = 0
-    refund_minor: int = 0
+    calendars: int = 0  # mails that update a calendar entry
+    people: int = 0  # people who get a mail
+    used_tickets: int = 0  # tickets that were checked in
+    refund_minor: int = 0  # the most that `full_refund` could cost, in minor units such as cents

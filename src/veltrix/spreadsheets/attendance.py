@@ -23,12 +23,14 @@ SHOWN_CHARS: Final = 80
 """The maximum length of a cell's text in an error or warning."""
 EXTRA_CANCELLATION_PREFIX: Final = "unused/"
 """The field name prefix of additional cancellation columns; the heading follows it."""
+# A date at the end of a cell, such as "12.03.", "2031-03-12", "12 March 2031" or "March 12, 2031".
 _DATE: Final = re.compile(
     r"\b(?:\d{1,4}[./-]\d{1,2}(?:[/-]\d{1,4}|\.(?:\d{2,4})?)|[0-3]\d/[0-3]\d"
     r"|(?:\d{1,2}\.? [^\W\d]{3,9}\.?|[^\W\d]{3,9}\.? \d{1,2},) \d{4})(?:[T ].*)?$"
 )
 _PREPOSITIONS: Final = re.compile(r"\b(?:on|by|in|via|am|per|le|par|en)\b", re.IGNORECASE)
 _DIGIT_MEANINGS: Final = {"0": Meaning.NO, "1": Meaning.YES}
+# A number of people, such as "2", "+1" or "3 adults".
 _HEADCOUNT: Final = re.compile(
     r"\+? ?(\d{1,3}) ?(?:people|pers\w*\.?|guests?|adults?|tickets?|pax|\(.*\))?", re.IGNORECASE
 )
@@ -64,6 +66,7 @@ class Attendance:
 class AttendanceReader:
     """Reads the attendance and payment of each row in one file.
 
+    `layout` is the file's vocabulary: that of a known ticket shop's export, or the one for hand-made lists.
     `headings` maps fields to column headings, and `statuses` holds all values of the status column.
     """
 
@@ -73,20 +76,24 @@ class AttendanceReader:
         self._meanings = layout.meanings() | _DIGIT_MEANINGS
         self._options = options
         self._fields = set(headings)
+        # "Cash" normally means paid. In a column of payment methods, it may only be an intention.
         is_about_method = layout_key(headings.get("paid", "")) in ordinary_layout().method_headings
         self._paid_meanings = _PAID if is_about_method else (*_PAID, Meaning.METHOD)
-        # In the export of a `prepaid` product, an order counts as paid unless a cell says otherwise.
+        # In the export of a `prepaid` ticket shop, an order counts as paid unless a cell says otherwise.
         self._is_prepaid = layout.prepaid and bool(self._fields & {"status", "cancelled", "price", "order"})
+        # A "yes" in a deposit column does not mean that the whole price is paid.
         self._is_deposit = has_cue("deposit", headings.get("paid", ""))
+        # The organizer has not mapped the columns, and the file is not a known ticket shop's export.
         self._columns_are_guessed = not (options.columns or layout.name)
         self._status_overrides = {layout_key(text): chosen for text, chosen in options.statuses.items()}
         self._statuses = {text: self._status(text) for text in {"", *statuses}}
         self._has_attending_status = not {Meaning.YES, Meaning.ATTENDING}.isdisjoint(
             status_meaning(text, self._meanings) for text in self._statuses
         )
-        is_ticked = any(self.meaning(text) is Meaning.YES for text in self._statuses)
-        # If attendees are marked explicitly, rows with a blank status are skipped.
-        self._skips_blank_status = is_ticked or (
+        has_yes_status = any(self.meaning(text) is Meaning.YES for text in self._statuses)
+        # If some rows say "yes", rows with a blank status are skipped. A word such as "attending" has this
+        # effect only if the organizer mapped the columns, or columns are also detected by their cells.
+        self._skips_blank_status = has_yes_status or (
             self._has_attending_status and bool(options.columns or options.guess is Guess.CELLS)
         )
 

@@ -41,12 +41,15 @@ from veltrix.spreadsheets.places import PlaceNames, ticket_cells
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, ParsedRow, ReaderFault, ReadOptions
 from veltrix.spreadsheets.ticket_names import TicketNames, ticket_name
 
+# A name such as "Lovelace, Ada".
 _LAST_FIRST: Final = re.compile(r"[^,\d]{2,40}, *[^,\d]{1,40}")
+# Words that explain a comma in another way, as in "Ada Lovelace, PhD".
 _TITLES: Final = re.compile(
     r"\b(?:jr|sr|phd|md|esq|ii|iii|iv|gmbh|ag|inc|ltd|llc|née?|geb|dr|prof|mba|ma|msc|bsc)\b\.?",
     re.IGNORECASE,
 )
 _LAST_FIRST_MIN_SHARE: Final = 0.9
+# A heading such as "Last name, first name" in English or German, without spaces and punctuation.
 _LAST_FIRST_HEADING: Final = re.compile(
     r"(?:name|(?:nach|familien|zu)name|last(?:name)?|surname|familyname)(?:und|and)?"
     r"(?:vorname|rufname|first(?:name)?|givennames?|forename)"
@@ -66,16 +69,16 @@ class ListRow(NamedTuple):
 
 
 class _UnmappedColumn(NamedTuple):
-    """An unmapped column.
-
-    `pointer` names it in warnings; `guessed_field` is a missing field that its cells suggest.
-    """
+    """A column that is not imported, but whose cells may deserve a warning."""
 
     position: int
     pointer: str
+    """The column's name in warnings, such as "unused/Kids"."""
     topics: list[Topic]
+    """What the heading is about, such as children or payment."""
     may_concern_payment: bool
     guessed_field: str | None
+    """The field that the cells seem to hold, if no other column is mapped to it."""
 
 
 class _Ticket(NamedTuple):
@@ -92,7 +95,11 @@ class _Person(NamedTuple):
 
 class RowConverter:
     """Converts the rows of one file. It needs all `rows`, because a whole column decides how an ambiguous
-    cell is read."""
+    cell is read.
+
+    Columns that are not mapped to a field are remembered for warnings. The exception is a second cancellation
+    column in a hand-made list, such as "Cancelled on" next to "Cancelled", which is read too.
+    """
 
     def __init__(
         self,
@@ -105,8 +112,8 @@ class RowConverter:
         is_api_format: bool,
     ) -> None:
         """Prepare the column parsers. In the API's own CSV format, "Last, First" names are not swapped."""
-        self._columns, self._prices, layout = columns, options.prices, recognize_layout(heading)
-        self._addons = options.addons
+        self._columns, self._prices, self._addons = columns, options.prices, options.addons
+        layout = recognize_layout(heading)  # has a name only if the file is a known ticket shop's export
         self._is_known_product = bool(layout.name)
         questions = {question.key: question for question in options.questions}
         self._ticket_questions = {key for key, question in questions.items() if question.of_seats}
@@ -129,15 +136,15 @@ class RowConverter:
         self._is_own_export = not columns.fields.keys().isdisjoint(("id", "registration"))
         statuses = () if self._is_own_export else (self._cells(row).get("status", "") for row in rows)
         self._attendance_reader = AttendanceReader(layout, options, columns.headings, statuses)
-        used, meanings = set(columns.fields.values()), layout.meanings()
+        mapped_indexes = set(columns.fields.values())
+        meanings = layout.meanings()
         has_cancelled = "cancelled" in columns.fields and not layout.name
         self._unmapped_columns: list[_UnmappedColumn] = []
         # The indexes of cancellation columns other than the mapped one, by field name.
         self._extra_cancellation_columns: dict[str, int] = {}
-        for index, text in enumerate(
-            () if self._is_own_export else heading[: limits.SPREADSHEET_COLUMNS_MAX]
-        ):
-            if index in used:
+        headings_to_check = () if self._is_own_export else heading[: limits.SPREADSHEET_COLUMNS_MAX]
+        for index, text in enumerate(headings_to_check):
+            if index in mapped_indexes:
                 continue
             name = text.strip()[:SHOWN_CHARS] or column_letters(index)
             is_cancellation = has_cancelled and field_by_stem(text) == "cancelled"
@@ -146,11 +153,12 @@ class RowConverter:
             ):
                 self._extra_cancellation_columns[EXTRA_CANCELLATION_PREFIX + name] = index
             else:
-                topics, payment_match = [] if layout.name else topics_in(text), _PAYMENT_HEADING.search(text)
+                topics = [] if layout.name else topics_in(text)
+                may_concern_payment = bool(_PAYMENT_HEADING.search(text))
                 guess = field_by_cells(text, filled_cells(rows[: limits.IMPORT_GUESS_ROWS], index))
                 guess = None if layout.name or guess in columns.fields else guess
                 self._unmapped_columns.append(
-                    _UnmappedColumn(index, f"unused/{name}", topics, bool(payment_match), guess)
+                    _UnmappedColumn(index, f"unused/{name}", topics, may_concern_payment, guess)
                 )
         self._swap_names = not is_api_format and not self._is_own_export and self._last_names_first(rows)
 

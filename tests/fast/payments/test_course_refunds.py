@@ -2,7 +2,7 @@
 
 The course costs €180 for eight weekly evenings from 10 March. Simulated time starts on 4 March 2031, so after
 43 days two evenings (€45) remain. `shop.double` is a fake Stripe or Mollie. Tasks are the items on the
-organizer's to-do list.
+organizer's to-do list. `advance_to_task_review(minutes)` advances the clock and lets that list update.
 """
 
 import pytest
@@ -72,6 +72,7 @@ async def test_late_joiner_is_refunded_in_proportion_to_their_own_days(prorated,
         await shop.post(path, from_day=impact["from_day"])
         await shop.settle()
         assert shop.refunds(ada) == [price // 4, price // 2] and impact["refund_minor"] == price // 2
+        # The organizer retains a quarter of the price, shown in euros, for the evening that took place.
         assert f"€{price // 400}" in (page := (await shop.platform.public.get(f"/r/{ada.link}")).text)
         assert "retained" in page and "cancellation fee" not in page
 
@@ -93,6 +94,7 @@ async def test_each_refund_of_a_ticket_paid_elsewhere_is_a_task():
         await owner.send({"action": "mark_refunded"})
         await advance_to_task_review()
         assert not await tasks_of_kind(shop, "refunds_elsewhere")
+        # One evening's €22.50 of the €180 has already been refunded.
         assert "paid elsewhere (€157.50" in (await _open_cancel_dialog(shop)).page.text
         await shop.post(f"/v1/events/{shop.event}/cancel")
         await advance_to_task_review()
@@ -106,7 +108,10 @@ async def test_each_refund_of_a_ticket_paid_elsewhere_is_a_task():
 @pytest.mark.parametrize(("hours", "is_owed"), [(24, True), (2000, False)])
 @in_simulated_time
 async def test_the_refund_terms_apply_to_tickets_paid_elsewhere(hours, is_owed):
-    """A holder who cancels too late causes no task."""
+    """A holder who cancels too late causes no task.
+
+    Refunds end `hours` before the event, and the deadline of 2,000 hours has already passed.
+    """
     async with restorable_shop(refund_steps=[{"hours": hours, "percent": 100}]) as shop:
         order = (await _register_as_paid_elsewhere(shop))["registration"]["id"]
         assert (
@@ -120,7 +125,10 @@ async def test_the_refund_terms_apply_to_tickets_paid_elsewhere(hours, is_owed):
 @pytest.mark.parametrize(("amount", "total"), [(2500, 2500), (2000, 2000), (500, 2000)])
 @in_simulated_time
 async def test_a_refund_in_the_dashboard_is_not_due_again(provider, amount, total):
-    """The organizer decides about the ticket, and the refund counts towards the promised 80 %."""
+    """The organizer decides about the ticket, and the refund counts towards the promised 80 %.
+
+    Cancelling the €25 ticket refunds €20, so `total` is the larger of that and the dashboard's `amount`.
+    """
     async with restorable_shop(provider) as shop:
         ada = await shop.buy("Ada")
         shop.double.refund_in_dashboard(ada.page, amount)

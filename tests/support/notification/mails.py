@@ -1,7 +1,6 @@
 """Helpers for tests of mail texts: they build sample notices, render them, and parse the resulting mails.
 
-A notice is the stored record of a mail to send. A `box` holds a person's encrypted data. In the helpers,
-`about` is the registration and `of` its event.
+A notice is the stored record of a mail to send. A `box` holds a person's encrypted data.
 """
 
 from __future__ import annotations
@@ -92,7 +91,13 @@ def notice_data(
     single: bool | None = None,
     seq: int = 42,
 ) -> NoticeData:
-    """Build the data of a notice for the contact or, if `single`, for the holder of one ticket."""
+    """Build everything that is needed to render one mail, with sample values for what is not given.
+
+    - `person` is the recipient, `about` the registration, and `of` its event.
+    - `fact` is the kind of change that caused the mail, `seq` that change's sequence number, and `seat` the
+      number of the ticket that it concerns.
+    - `single` addresses the holder of `GUEST_TICKET` instead of the order's contact.
+    """
     single = kind in SINGLE_TICKET_KINDS if single is None else single
     if about is None:
         about = registration(STATUS_BY_KIND.get(kind, CONFIRMED))
@@ -128,6 +133,7 @@ class ParsedMail:
     html: str
     calendar: icalendar.Event | None
     method: str
+    """The iCalendar method of the attached calendar entry, such as REQUEST or CANCEL."""
     pictures: dict[str, bytes]
 
     @property

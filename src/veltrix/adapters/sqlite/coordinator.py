@@ -19,7 +19,10 @@ from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Term
 
-KIND: Final = DatabaseKind("coordinator's store", 0x56_4C_54_06, 1, "coordinator")
+KIND: Final = DatabaseKind(
+    "coordinator's store", application_id=0x56_4C_54_06, version=1, schema="coordinator"
+)
+"""The SQLite file that stores the last term. Its application id is "VLT" in ASCII, followed by a number."""
 
 
 class SqliteCoordinator:

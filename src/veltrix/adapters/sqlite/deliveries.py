@@ -69,16 +69,23 @@ _ATTEMPTS: Final = """
 SELECT a.number, a.started_ms, a.ended_ms, a.outcome, a.code, a.detail, a.excerpt
 FROM attempts a JOIN notices n ON n.place = a.place WHERE n.id = ? ORDER BY a.number
 """
+# The part of a channel's name before any colon, which is the kind of channel.
 _CHANNEL_PREFIX: Final = "substr(channel, 1, instr(channel || ':', ':') - 1)"
+# While no mail server is set up, mails are only written to files.
 _IS_UNSENT: Final = f"detail = '{WRITTEN_TO_FILE}'"
 _UNSENT: Final = f"""
 SELECT {_DELIVERY_COLUMNS} FROM notices WHERE organizer = ? AND {_IS_UNSENT} AND place > ? AND place < ?
 AND kind <> '{NoticeKind.MESSAGE}' ORDER BY place DESC LIMIT ?
 """
+# Moves an organizer's mails between the deployment's mail server and the organizer's own mail account. The
+# caller appends a status condition.
 _REROUTE: Final = f"""
 UPDATE OR IGNORE notices SET channel = ? WHERE {TARGET} = ? AND organizer = ?
 AND kind <> '{NoticeKind.SIGN_IN}' AND
 """
+# For each target: its name, kind of channel, waiting count, oldest creation time, earliest due time and held
+# count. The creation time alerts the operator, so it ignores held notices, and mails that wait for the
+# sending budget of an organizer's own mail account.
 _BACKLOG: Final = f"""
 SELECT {TARGET}, min({_CHANNEL_PREFIX}), count(*),
     min(CASE WHEN {IS_HELD} OR detail = '{OVER_BUDGET}' AND channel <> '{EMAIL}'
@@ -86,12 +93,14 @@ SELECT {TARGET}, min({_CHANNEL_PREFIX}), count(*),
     min(due_ms), count(*) FILTER (WHERE {IS_HELD})
 FROM notices WHERE {WAITING} GROUP BY {TARGET} ORDER BY {TARGET}
 """
+# Sends a notice again. Attempts up to `tried_before` no longer count against its retries.
 _REPLAY: Final = """
 UPDATE notices SET status = 'pending', due_ms = ?, detail = '', tried_before = attempts, fence = fence + 1
 WHERE place = ?
 """
 _RELEASE: Final = f"UPDATE notices SET {SET_RELEASED_STATUS}, due_ms = ?, fence = fence + 1 WHERE place = ?"
 _DROP: Final = "UPDATE notices SET status = 'suppressed', detail = ?, fence = fence + 1 WHERE place = ?"
+# These two upserts use optimistic locking: the last parameter is the version that the caller has read.
 _PUT_TARGET: Final = f"""
 INSERT INTO targets ({TARGET_COLUMNS}) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8 + 1)
 ON CONFLICT DO UPDATE SET state = ?2, since_ms = ?3, why = ?4, failures = ?5, opened = ?6,
@@ -103,6 +112,8 @@ INSERT INTO mail_usage VALUES (?1, ?2, ?3 + 1)
 ON CONFLICT DO UPDATE SET usage = ?2, version = ?3 + 1 WHERE version = ?3
 """
 _PENDING_FOR_TARGET: Final = f"{TARGET} = ?1 AND {WAITING} AND status = 'pending'"
+# Makes the pending notices of target ?1 due now (?2). Scheduled mails such as payment reminders, whose
+# partition is at most `FOLLOW_UP_PARTITION_BASE`, keep their time if they were never claimed (`fence` is 0).
 _RESUME: Final = f"""
 UPDATE notices SET due_ms = ?2
 WHERE {_PENDING_FOR_TARGET} AND due_ms > ?2 AND (fence > 0 OR partition > {FOLLOW_UP_PARTITION_BASE})
@@ -123,6 +134,7 @@ class SqliteDeliveries(FileStore):
         super().__init__(database)
         self._clock = clock
         self._counts: Counter[str] | None = None
+        # By partition, the last `seq` whose notices are held after a restore: they may have been sent.
         self._holds: dict[int, int] = dict(self._writer.connection.execute("SELECT * FROM holds"))
 
     async def search(self, wanted: NoticeFilter, before: int | None, limit: int) -> list[Delivery]:

@@ -62,20 +62,21 @@ class ImportPages:
                 name = fields.get(f"heading.{column}") or column
                 mapping[column] = f"{_METADATA_OPTION}.{name[:_KEY_MAX_CHARS]}"
         body: dict[str, Any] = {
-            "columns": mapping, "category": fields.get("category", ""), "again": bool(fields.get("again")),
-            "incomplete": bool(fields.get("incomplete")),
-        }  # fmt: skip
-        if fields.get("dates"):
+            "columns": mapping,
+            "category": fields.get("category", ""),  # the ticket type for rows that name none
+            "again": bool(fields.get("again")),  # also import people who have cancelled
+            "incomplete": bool(fields.get("incomplete")),  # accept rows that lack required answers
+        }
+        if fields.get("dates"):  # whether the day or the month comes first
             body["dates"] = fields["dates"]
-        if fields.get("arrangement"):
+        if fields.get("arrangement"):  # how rows without payment information are paid
             body["arrangement"] = fields["arrangement"]
         uploaded = await _read_upload(visitor)
         ticket_column = _column(uploaded, fields, "categories")
         statuses = _statuses(uploaded, fields)
         if any(not status.suggested and field not in fields for field, status in statuses.items()):
-            return await self._render_mapping_page(
-                visitor, fields
-            )  # the page has not asked for these statuses yet
+            # The page has not asked for these statuses yet.
+            return await self._render_mapping_page(visitor, fields)
         if mapped := _mapped_statuses(statuses, fields):
             body["statuses"] = mapped
         unknown_ticket_names = _unknown_tickets(ticket_column)
@@ -85,9 +86,8 @@ class ImportPages:
             and not ticket_column.field
             and not unknown_ticket_names.keys() & fields.keys()
         ):
-            return await self._render_mapping_page(
-                visitor, fields
-            )  # the page has not asked for these names yet
+            # The page has not asked for these names yet.
+            return await self._render_mapping_page(visitor, fields)
         choices = {name: fields[field] for field, name in unknown_ticket_names.items() if fields.get(field)}
         if choices:
             body["tickets"] = {name: "" if key == _EXCLUDE_OPTION else key for name, key in choices.items()}

@@ -78,6 +78,7 @@ class AddPersonPages:
         }
         if event.status == "closed":
             body["while_closed"] = True
+        # The checkbox for the confirmation mail is submitted as "" if it is not ticked.
         if fields.get("mail") == "" or not fields.get("email"):
             body["mail"] = False
         # Arrangements require a version of the business rules that has the money journal.
@@ -85,6 +86,8 @@ class AddPersonPages:
             if _has_price(event, {type_key, *addons, *slot_addons}):
                 arrangement = fields.get("arrangement", Arrangement.PAY_LATER)
                 body |= {"paid": True} if arrangement == _PAID else {"arrangement": arrangement}
+                # A paid ticket costs the price that the organizer typed, or else the price that the form
+                # showed.
                 if arrangement == _PAID and fields.get("price", "").strip():
                     currency = event.categories[0].price.currency
                     ticket_body["price_minor"] = price_of(fields | {"currency": currency}, "price")[
@@ -95,7 +98,7 @@ class AddPersonPages:
                     and (shown_minor := whole_number(fields.get("shown_minor", ""))) is not None
                 ):
                     ticket_body["price_minor"] = shown_minor
-            elif event.holds:
+            elif event.holds:  # confirm the free ticket instead of only reserving it
                 body["arrangement"] = Arrangement.FREE
         with on_problem(self._form, visitor, fields):
             ticket_body |= await _seat_request(visitor, event, fields.get("spot", ""), type_key)

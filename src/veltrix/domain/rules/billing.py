@@ -38,7 +38,7 @@ def invoiced_orders(registration: Registration) -> list[str]:
 
 def order_awaiting_invoice(registration: Registration) -> str | None:
     """The order whose buyer asked for an invoice when registering, until it is issued."""
-    return None if registration.invoice_wish is UNSET else order_of_holder(registration, 1)
+    return None if registration.invoice_wish is UNSET else order_of_holder(registration, holder=1)
 
 
 def open_invoice(registration: Registration, order: str) -> Invoice | None:
@@ -57,17 +57,20 @@ def charged_to(
 ) -> InvoiceCharges:
     """Return what an order is charged in one registration.
 
-    The holder's free tickets are listed too, unless an arrangement replaced their price. Charges paid with
-    test money appear only if `as_sample` is true.
+    The holder's free tickets are listed too, but not priced tickets that were given away or paid elsewhere
+    (`covered_minor`). Charges paid with test money appear only if `as_sample` is true.
     """
     account = _settled_account(event, registration)
     is_cancelled = event.status is EventStatus.CANCELLED
     account = account if as_sample else account.without_test_payments()
     charges = [charge for charge in account.charges if charge.order == order]
-    # Free tickets have no stored charge. Add a charge of zero at a VAT rate of zero for each.
+    # Free tickets have no stored charge. Add a charge of zero at a VAT rate of zero for each. `rates`
+    # are (VAT rate, weight) pairs. Further members of a group ticket (`part_of`) get no charge of their own.
     if order == account.order and not is_cancelled:
         charges += [
-            TicketCharge(ticket.number, order, Pot.PRICE, 0, ticket.category, ((0, 1),))
+            TicketCharge(
+                ticket.number, order, Pot.PRICE, amount_minor=0, category=ticket.category, rates=((0, 1),)
+            )
             for ticket in registration.seats
             if ticket.part_of is UNSET
             and not ticket.price_minor
@@ -79,6 +82,7 @@ def charged_to(
         for ticket in registration.seats
         if ticket.downgrade_fee_minor and is_charged(registration, ticket)
     }
+    # Tickets with identical lines are merged into one line, which lists their numbers.
     numbers_by_line: dict[InvoiceLine, list[int]] = {}
     # An add-on that was swapped for an equivalent keeps the ticket type under which it was invoiced.
     invoiced_types = {

@@ -48,11 +48,15 @@ def payment_mode_refusal(registration: Registration, *, practice: bool) -> StepR
 
 
 def drop_test_mode_money(context: Context, after: Registration) -> None:
-    """Make a test-mode registration a real, unpaid one, because real money arrives for it."""
+    """Make a test-mode registration a real, unpaid one, because real money arrives for it.
+
+    `after` is the registration's next version, and is changed in place.
+    """
     after.payment = replace(payment_of(after), practice=UNSET)
-    # Clear the cancellation and downgrade fees, then rebuild the account without the test payments.
+    # Clear the fees. A cancellation fee (`kept_minor`) becomes 0, or stays UNSET if the ticket has none.
     after.seats = tuple(
         replace(ticket, kept_minor=ticket.kept_minor and 0, downgrade_fee_minor=UNSET)
         for ticket in after.seats
     )
+    # Rebuild the account from an empty one, so that the test payments are gone.
     settle(context.event, after, Bookkeeper(Account(order_of(after))))

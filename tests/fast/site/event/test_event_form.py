@@ -1,9 +1,9 @@
 """Tests what the registration form on an event's page shows, and how submissions are validated.
 
-`details` fetches the form's second step, and `Outline` parses its fields. `n.<type>` is a number of tickets,
-`s0.` prefixes the first ticket's fields, `q.` is an answer and `a.` an add-on. `key` is the idempotency key,
-and `redraw` redisplays the form without ordering. A successful order redirects with 303. The default event
-has three seats.
+`Outline` parses a page's form fields. In field names, `n.<type>` is a number of tickets, `s0.` prefixes the
+first ticket's fields, `q.` is an answer and `a.` an add-on. `key` is the idempotency key, and `redraw`
+redisplays the form without ordering. A successful order redirects with 303. The default event has three
+seats.
 """
 
 from __future__ import annotations

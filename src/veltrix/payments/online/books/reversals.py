@@ -1,4 +1,8 @@
-"""Reverses a test payment that was recorded in the books as real money. Every step is idempotent."""
+"""Reverses a test payment that was recorded in the books as real money.
+
+Earlier releases booked payments made with a provider's test key like real ones. The background processing of
+paid payments calls this module once the provider reports such a payment as a test. Every step is idempotent.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +25,8 @@ async def reverse_test_payment(
 ) -> bool:
     """Reverse the payment's journal entries, invoices and fees as of today.
 
-    `holdings` are the shares of the payment, by registration id. Returns False if an event still runs a
-    version of the business rules that lacks the required command.
+    One payment can cover several registrations, and `holdings` has each one's share by registration id.
+    Returns False if an event still runs a version of the business rules that lacks the required command.
     """
     for registration_id, holding in holdings.items():
         command = SettleAccount(registration_id, record.id)
