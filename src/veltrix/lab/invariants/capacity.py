@@ -23,10 +23,12 @@ from veltrix.domain.events.event import Event, EventStatus, WaitlistMode
 from veltrix.domain.facts import (
     ADDRESS_CORRECTED,
     APPROVED,
+    DAYS_CANCELLED,
     DRAWN,
     ENTRY_REFUSED,
     LAPSED,
     LATE_PAYMENT,
+    SLOT_CANCELLED,
     Fact,
     FactKind,
     NumberedFact,
@@ -76,6 +78,7 @@ _SEAT_FREEING_FACTS: Final = frozenset(
         FactKind.EVENT_CHANGED,
     }
 )
+_LAPSE_REASONS: Final = (LAPSED, SLOT_CANCELLED, DAYS_CANCELLED)
 _PROMOTION_FACTS: Final = frozenset({FactKind.REGISTRATION_PROMOTED, FactKind.ADDON_PROMOTED})
 _SEATED_ADDON_STATUSES: Final = frozenset({AddOnStatus.GIVEN, AddOnStatus.HELD})
 _Need = dict[str, int]
@@ -286,7 +289,9 @@ def check_seats(
         event = ""
         advances_waitlist = False
         for numbered in decision:
-            advances_waitlist |= numbered.fact.kind in _PROMOTION_FACTS or numbered.fact.reason == LAPSED
+            advances_waitlist |= (
+                numbered.fact.kind in _PROMOTION_FACTS or numbered.fact.reason in _LAPSE_REASONS
+            )
             kinds.add(numbered.fact.kind)
             event = numbered.fact.event
             yield from model.read(numbered)
