@@ -150,4 +150,4 @@ async def test_an_unambiguous_amount_is_recorded_as_paid_elsewhere(headings, row
         lines = [f"Name,Email,{headings}", *(f"Ada,a@example.org,{row}" for row in rows)]
         (report,), _ = await import_file(platform, event_id, "\n".join(lines))
         order = await platform.ledger.registration(report["registration"])
-    assert sum(seat.covered_minor for seat in order.active_items) == recorded_minor
+    assert sum(seat.covered_minor for seat in order.seats) == recorded_minor

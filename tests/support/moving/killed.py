@@ -101,8 +101,8 @@ class _Countdown:
 
     def _statement(self, connection: sqlite3.Connection, statement: str) -> None:
         """Count a commit, or a write outside a transaction, which commits by itself."""
-        word = statement.lstrip()[:6].upper()
-        if word == "COMMIT" or (word.startswith(_SQL_WRITES) and not connection.in_transaction):
+        sql = statement.lstrip().upper()
+        if sql.startswith("COMMIT") or (sql.startswith(_SQL_WRITES) and not connection.in_transaction):
             self.change()
 
 

@@ -121,7 +121,7 @@ async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provid
 async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provider):
     """The check's payments appear neither in the books nor in the reconciliation."""
     async with restorable_shop(provider) as shop:
-        await shop.connect(TEST_KEYS[provider], listed=2)
+        await shop.connect(TEST_KEYS[provider], page_size=2)
         await save_account_with_methods(shop)
         report = await follow_instructions(shop)
         assert (reasons_by_unpassed_step(report), report["steps"][-1]["name"]) == ({}, "test_balance")
