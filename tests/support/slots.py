@@ -1,14 +1,14 @@
-"""Sample events with time slots or day tickets."""
+"""Sample events with time slots or day tickets, as API request bodies. `categories` are ticket types."""
 
 from __future__ import annotations
 
 from typing import Any
 
 
-def programme_item(key: str, time: str, category: str = "tour", **row: Any) -> dict[str, Any]:
-    """Build a programme item with three slots of half an hour."""
+def programme_item(key: str, time: str, category: str = "tour", **slot_overrides: Any) -> dict[str, Any]:
+    """Build a programme item with three half-hour slots, each for one ticket of the type `category`."""
     slots = {"key": key, "minutes": 30, "count": 3, "capacity": 1, "categories": [category]}
-    return {"time": time, "title": key.title(), "slots": slots | row}
+    return {"time": time, "title": key.title(), "slots": slots | slot_overrides}
 
 
 EVENING: dict[str, Any] = {
@@ -19,6 +19,7 @@ EVENING: dict[str, Any] = {
     "pools": [{"key": "main", "capacity": 100}],
     "categories": [{"key": "std"}],
 }
+"""A free event without slots, on which the next two samples are based."""
 MUSEUM: dict[str, Any] = EVENING | {
     "categories": [{"key": "std"}, {"key": "tour", "addon_to": []}],
     "programme": [
@@ -27,6 +28,10 @@ MUSEUM: dict[str, Any] = EVENING | {
         programme_item("roof", "19:15", once=True),
     ],
 }
+"""An event with timed entry and two guided tours.
+
+A tour is an add-on to any ticket (the empty `addon_to`). A ticket can book the roof tour only once.
+"""
 EXAM: dict[str, Any] = EVENING | {
     "categories": [
         {"key": "std", "days": [], "price": {"amount_minor": 12_000}},
@@ -36,11 +41,13 @@ EXAM: dict[str, Any] = EVENING | {
     "payment": {"at_door": True},
     "refund_steps": [{"hours": 0, "percent": 75}],
 }
-"""An event whose priced ticket is valid only during its booked slots."""
+"""An oral exam for €120. The ticket has no valid `days`, so it admits only during its booked slots."""
 
 
 def slot_order_body(name: str, entry: str, *tours: str, tickets: int = 1) -> dict[str, Any]:
-    """Build a registration body with an entry slot and tour slots."""
+    """Build an order whose tickets each have this entry slot (unless empty) and these tours, such as
+    "tour/2".
+    """
     addons = [{"category": "tour", "slot": slot} for slot in tours]
     seat = {"category": "std", "timed_addons": addons} | ({"slot": entry} if entry else {})
     return {"contact": {"name": name, "email": f"{name.lower()}@example.org"}, "seats": [seat] * tickets}
@@ -53,3 +60,4 @@ DAY_TICKETS = {
     "pools": [{"key": "seats", "capacity": 2}],
     "categories": [{"key": "fri", "days": ["day-1"]}, {"key": "sat", "days": ["day-2"]}],
 }
+"""An event on a Friday and a Saturday, with one ticket type for each day."""

@@ -1,13 +1,11 @@
-"""The background job that sends an organizer's message to attendees.
+"""The background job that mails an organizer's message, such as "The entrance has moved", to attendees.
 
-The job passes work to the notification service as admin actions (numbered, stored tasks). The first action
-stores the encrypted text, and each later action lists a batch of recipients. The next batch waits while the
-mail queue has a backlog, so that other mail has priority.
+The job sends no mail itself. It queues numbered tasks (`AdminAction`) for the notification service: first one
+with the encrypted text, then one for each batch of recipients. The next batch waits while the mail queue has
+a backlog, so that other mail has priority.
 
-Steps are idempotent, because the notification service keeps only one notice (delivery record) per message and
-recipient. A "date" in this module is one event of a recurring series. `body.earlier` lists past events whose
-attendees get the message instead. `undrawn_arrival` is a registration's position in request order, before any
-lottery changed it.
+A step may be repeated after a crash. Nobody gets a second mail, because the notification service keeps only
+one delivery record per message and recipient.
 """
 
 from __future__ import annotations
@@ -61,16 +59,20 @@ from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 
 KIND: Final = "message"
+"""The name under which messages and their jobs are stored."""
 _PAUSE_MS: Final = 1_000
+"""The time between two batches, and between two checks whether the message has been saved."""
 _READS_BETWEEN_YIELDS: Final = 20
 _SAVE_POLLS_MAX: Final = 60
 
 
 class MessageParams(msgspec.Struct):
-    """The parameters of a sending job: the message's id, and the revision (`turn`) to send."""
+    """The parameters of a sending job."""
 
     message: str
+    """The id of the message."""
     turn: int
+    """The revision of the message to send. Each edit increments the revision, which ends older jobs."""
 
 
 class MessageProgress(msgspec.Struct, omit_defaults=True):
@@ -88,9 +90,9 @@ class MessageProgress(msgspec.Struct, omit_defaults=True):
     last_action: int = msgspec.field(default=0, name="action")
     """The number of the admin action that queued the last batch."""
     event_index: int = msgspec.field(default=0, name="place")
-    """The index of the current past event, for a message to past attendees."""
+    """For a message to the attendees of past events, the index of the event that is being handled."""
     dates: list[str] = []
-    """The remaining events of a message to several dates, the current one first."""
+    """For a message to several events of a series, the ids of the remaining events, the current one first."""
 
 
 _Context = JobContext[MessageParams, MessageProgress]
@@ -121,19 +123,22 @@ class MessageSender:
         self.past_attendees = past_attendees
         self.records = RecordStore(ports.documents, links.signer, ports.entropy, KIND, Message)
         self.series = series
+        # Pinned messages are also shown on their recipients' order pages.
         self.pins = PinnedMessages(ports, links.signer, self.records)
         accounts = MailAccountStore(ports.documents, links.signer, ports.entropy, ports.clock)
         self.backlog = MailBacklog(ports.clock, notification, accounts)
         self.job_kind = JobKind(KIND, MessageParams, MessageProgress, self.step)
 
     async def schedule(self, key: ApiKey, message_id: str, message: Message, event: Event) -> Message:
-        """Start the sending job if the message has a time, and return the message with the job's id. The job
-        waits until the caller has saved the message."""
-        if message.body.send is None:
+        """Start the sending job, and return the message with the job's id. A draft is returned unchanged.
+
+        The job waits until the caller has saved the returned message.
+        """
+        if message.body.send is None:  # a draft has no sending time
             return message
         params = MessageParams(message_id, message.turn)
         due_ms = self._next_check_ms(message_due_ms(message.body.send, event))
-        started = await self._jobs.start(
+        job = await self._jobs.start(
             key,
             self.job_kind,
             params,
@@ -141,7 +146,7 @@ class MessageSender:
             dedup_key=f"{message_id} {message.turn}",
             due_ms=due_ms,
         )
-        return msgspec.structs.replace(message, job=started.id)
+        return msgspec.structs.replace(message, job=job.id)
 
     async def stop(self, record: Record[Message]) -> None:
         """Stop the job and delete the queued text of a message that was stopped or rescheduled."""
@@ -149,7 +154,7 @@ class MessageSender:
         if message.job:
             with suppress(Problem):  # the job ended long ago
                 await self._jobs.stop(record.document.organizer, message.job)
-        if message.number:
+        if message.number:  # the admin action with the text, which exists once sending has begun
             await self._notification.notification_settings.forget_payload(message.number)
 
     async def sync_with_job(self, record: Record[Message]) -> Record[Message]:
@@ -195,6 +200,7 @@ class MessageSender:
             return await self._begin(record, event)
         if record.value.status is not MessageStatus.SENDING:
             return None
+        # `body.earlier` lists past events whose attendees get the message, instead of this event's attendees.
         if wait_ms := await self._backlog_wait_ms(context):
             if not (context.job.total or record.value.body.earlier):
                 context.job.total = len(await self._registration_ids(event, record.value))
@@ -301,6 +307,7 @@ class MessageSender:
                 )
             recipients += _recipients_of(addressees)
             registration_ids += [registration_id] * len(addressees)
+            # `undrawn_arrival` is the position in request order, which a lottery does not change.
             progress.last_arrival = registration.undrawn_arrival
             context.count("sent")
         if message.body.pinned:
@@ -313,6 +320,7 @@ class MessageSender:
         return self._ports.clock.now_ms() + _PAUSE_MS
 
     async def _next_date(self, context: _Context, record: Record[Message]) -> int | None:
+        """Continue with the next event of the series, or finish if none is left."""
         progress = context.progress
         if len(progress.dates) <= 1:
             return await self._finish(context, record)

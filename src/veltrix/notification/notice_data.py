@@ -72,7 +72,7 @@ _NEW_REGISTRATION_FACTS = frozenset(
     }
 )
 _ADDRESS_CHANGED: Final = "their address has changed since"
-_VERSION_AFTER_FIRST_CHANGE = 2  # the version of a registration whose first change is its expiry
+_VERSION_AFTER_FIRST_CHANGE = 2  # a registration starts at version 1, and each change adds 1
 _BOOKING_NOTICE_KINDS = frozenset({NoticeKind.CONFIRMED, NoticeKind.EXPIRED, NoticeKind.PAYMENT_RECORDED})
 
 
@@ -109,6 +109,7 @@ class NoticeData:
     @property
     def is_for_attendee(self) -> bool:
         """Whether the recipient has a single ticket in somebody else's registration."""
+        # `registration.box` is the encrypted personal data of the registration's contact.
         return self.previous_holder is None and self.payload is not self.registration.box
 
 
@@ -142,6 +143,7 @@ class NoticeEvents:
     queries: Queries
     clock: Clock
     _cache: dict[str, tuple[Event, float]] = field(default_factory=dict)
+    """Each event with the monotonic time at which it was cached, by event id."""
     _skipped_ticket_numbers: dict[str, int] = field(default_factory=dict)
 
     def put(self, event: Event) -> None:

@@ -1,8 +1,8 @@
-"""The store of the accounting journal: an append-only index of charges and money movements by organizer,
-order and event.
+"""The store of the accounting journal, an append-only list of what orders cost and how they were paid.
 
-Rows are derived from the ledger's facts, so the store can be rebuilt (`journal/journal.py`). It holds no
-personal data.
+A row is a `Charge`, which changes what an order costs, or an `Entry`, which moves money. A converter derives
+the rows from facts, the numbered changes in each partition of the main database, so the store can be rebuilt
+(`journal/journal.py`). It holds no personal data.
 """
 
 from __future__ import annotations
@@ -76,13 +76,11 @@ class MonthFilter:
 
 
 class Cursor(NamedTuple):
-    """The last stored fact of a partition.
-
-    `mark` distinguishes it from a different fact with the same number.
-    """
+    """The last fact of a partition that was converted to rows."""
 
     seq: int = 0
     mark: str = ""
+    """A fingerprint of the fact. After a restore from backup, a different fact may have the same `seq`."""
 
 
 @dataclass(slots=True)
@@ -91,7 +89,10 @@ class JournalBatch:
 
     rows: list[JournalRow] = field(default_factory=list)
     states: dict[str, bytes | None] = field(default_factory=dict)
-    """The converter's serialized state by event, registration or order id. None deletes a state."""
+    """What the converter remembers between facts, by event, registration or order id.
+
+    None deletes a state.
+    """
 
 
 class JournalStore(Protocol):

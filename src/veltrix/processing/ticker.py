@@ -1,9 +1,12 @@
-"""The scheduler, which appends time-based commands to the log.
+"""The scheduler ("ticker"), which turns the passing of time into commands.
 
-The commands expire holds (temporary seat reservations), end events, send reminders, correct log time and
-upgrade partitions to newer business rules. The ticker finds due work in the ledger (the main database), and
-runs in one process at a time. Its commands are harmless if appended twice, too early or too late: they are
-then deduplicated, refused or have no effect.
+Registrations and events change only through commands in the log. So the ticker polls the ledger (the main
+database) for due work, and appends commands that expire holds (temporary seat reservations), end events and
+send reminders. It also corrects a log partition's time after a clock error, and upgrades partitions to newer
+business rules.
+
+Its commands are harmless if appended twice, too early or too late: they are then deduplicated, refused or
+have no effect.
 """
 
 from __future__ import annotations
@@ -57,7 +60,7 @@ class TickerMetrics(TimeMetrics, Protocol):
 
 @dataclass(slots=True)
 class Ticker:
-    """Runs rounds over all partitions while it holds the grant `ticker`.
+    """Checks all partitions periodically, in the one process that has won the election (holds the `Grant`).
 
     It upgrades every partition to the newest rules that all processes support, but not beyond
     `rules_version`.
@@ -71,10 +74,12 @@ class Ticker:
     metrics: TickerMetrics
     interval_s: float = limits.TICK_INTERVAL_S
     refused_keys_days: int = limits.REFUSED_KEYS_DAYS
+    """How long the encryption keys for the personal data of refused requests are kept."""
     rules_version: int = NEWEST_RULES
     _time_correction: TimeCorrection = field(init=False)
     _outage: LastOutage = field(init=False)
     _swept_day: int = -1
+    """The day, counted from the epoch, on which the keys of refused requests were last destroyed."""
     _swept_offsets: dict[int, int] = field(default_factory=dict)
     """The offset up to which the keys of refused commands were destroyed, by partition."""
     _rules: dict[int, int] = field(default_factory=dict)
@@ -124,7 +129,7 @@ class Ticker:
 
     async def _tick_while(self, grant: Grant) -> None:
         """Tick until the grant is lost, or until nothing has worked for so long that others should try."""
-        failure_log = _log.backoff("tick_failed", self.interval_s, self.interval_s)
+        failure_log = _log.backoff("tick_failed", min_delay_s=self.interval_s, max_delay_s=self.interval_s)
         failing_since_s: float | None = None
         while not grant.lost.is_set():
             try:

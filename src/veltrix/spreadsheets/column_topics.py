@@ -1,5 +1,7 @@
-"""Heuristics that classify spreadsheet columns with non-standard headings, by heading words and cell
-values.
+"""Guesses what the columns of an imported attendee list mean, if their headings are freely worded.
+
+The multilingual word lists are in `layouts.toml`. `ordinary_layout()` returns those that apply to any
+spreadsheet, as opposed to the export of a particular ticket shop.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ from veltrix.spreadsheets.layouts import Meaning, layout_key, ordinary_layout
 
 _MAJORITY_SHARE: Final = 0.6
 _ROW_NUMBERS_MIN: Final = 3
+"""From this many cells on, a column with 1, 2, 3, … is taken for row numbers."""
 
 
 class Topic(Enum):
@@ -53,6 +56,7 @@ def topic_of(heading: str) -> Topic | None:
 
 
 def topics_in(heading: str) -> list[Topic]:
+    """Return every topic that some word of the heading belongs to."""
     words = _words(heading)
     vocabulary = ordinary_layout().topics
     topics = [topic for topic in Topic if not words.isdisjoint(vocabulary.get(topic.name.lower(), ()))]
@@ -61,8 +65,10 @@ def topics_in(heading: str) -> list[Topic]:
 
 
 def field_by_stem(heading: str) -> str | None:
-    """Return the field whose word stem occurs in the heading, provided that all other words are known
-    qualifiers.
+    """Return the import field that a heading names, such as "cancelled" for "Cancelled on".
+
+    One word must have a stem of the field. All others must be qualifiers: neutral words such as "on" or
+    "date".
     """
     layout = ordinary_layout()
     words = _words(heading)
@@ -76,8 +82,8 @@ def field_by_stem(heading: str) -> str | None:
 def mentions_cancellation(cell: str) -> bool:
     """Return whether a cell contains a word for "cancelled", or consists of a phrase such as "not coming"."""
     text = fold_name(cell)
-    is_ended = text.replace(" ", "") in ordinary_layout().words[Meaning.ENDED]
-    return is_ended or _word_forms("cancelled").search(text) is not None
+    is_cancellation_phrase = text.replace(" ", "") in ordinary_layout().words[Meaning.ENDED]
+    return is_cancellation_phrase or _word_forms("cancelled").search(text) is not None
 
 
 @cache
@@ -112,7 +118,7 @@ def is_noteworthy(topics: Sequence[Topic], cell: str, meaning: Meaning | None) -
     """
     if meaning is Meaning.BLANK or cell == "0":
         return False
-    if meaning in (Meaning.NO, Meaning.ENDED):
+    if meaning in (Meaning.NO, Meaning.ENDED):  # ENDED: the person has cancelled or declined
         return Topic.ATTENDING in topics
     if Topic.GUESTS in topics or Topic.PAYMENT in topics or Topic.CANCELLATION in topics:
         return True
@@ -123,6 +129,7 @@ def _words(heading: str) -> set[str]:
     """Return a heading's normalized words. "Number of" is dropped, so that "Number of guests" differs from
     "Guest number".
     """
+    # Separate the French "d'" and "l'" from the next word, as in "nombre d'enfants".
     heading = re.sub(r"\b([dl])['’]", r"\1 ", heading.replace("#", " number "), flags=re.IGNORECASE)
     text = re.sub(r"(?:number|no\.?|#) of\b", "", fold_name(heading))
     return set(map(layout_key, re.findall(r"[^\W_]+", text)))

@@ -14,11 +14,15 @@ from veltrix.door.ticket_list import DoorTicketCache
 
 CHECK_IN_LISTS = [
     {"key": "day-1", "title": "Day 1"},
-    {"key": "vip", "title": "Lounge", "categories": ["vip"], "times": 0},
+    {"key": "vip", "title": "Lounge", "categories": ["vip"], "times": 0},  # any number of entries
 ]
 
 
 async def post_scan(client, event, scan_id, **body):
+    """Check in a ticket, identified by its code (`ticket`) or by its number (`seat`).
+
+    A number comes with `holder`, a version that is 1 until the ticket is transferred.
+    """
     payload = {"scan_id": scan_id, **body}
     return await client.post(f"/v1/events/{event}/check-ins", json=payload)
 
@@ -72,6 +76,7 @@ async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
         tickets, cursor, key = await sync_tickets(door, event)
         ticket = tickets[seat["number"]]
         assert (ticket["name"], ticket["status"], ticket["due_minor"]) == ("Ada", "valid", 2500)
+        # The list has only the first 24 hex digits of the hash.
         expected = hmac.digest(bytes.fromhex(key), seat["ticket"].encode(), "sha256").hex()[:24]
         assert ticket["code"] == expected
         assert "example.org" not in str(tickets) and seat["ticket"] not in str(tickets)

@@ -1,7 +1,6 @@
-"""Tests of `DueWork.run_overlapping`, a background loop that processes up to `at_once` due records
-concurrently.
+"""Tests of `DueWork.run_overlapping`, a background loop that processes several due records at a time.
 
-Sleeps take only simulated time.
+The loop polls `records.due()` and calls a step function for each record. Sleeps take only simulated time.
 """
 
 import asyncio
@@ -30,12 +29,12 @@ async def test_slow_step_or_failed_poll_does_not_block_other_records():
             await records.remove("acme", record.id)
 
         async def fail_once(*_):
-            del records.due
+            del records.due  # removes this override, so the next poll calls the real method
             raise RuntimeError
 
         records.due = fail_once
         work = DueWork(WorkKind.PAYMENT, records, step, foundation.stores.retries, concurrency=2)
-        worker = asyncio.create_task(work.run_overlapping(lambda: asyncio.sleep(0)))
+        worker = asyncio.create_task(work.run_overlapping(prepare=lambda: asyncio.sleep(0)))
         await asyncio.sleep(100)
         worker.cancel()
         await asyncio.wait([worker])
@@ -56,7 +55,7 @@ async def test_start_now_respects_the_concurrency_limit_and_leases_started_recor
             WorkKind.PAYMENT, records, lambda _: asyncio.sleep(9), foundation.stores.retries, concurrency=2
         )
         assert not await work.start_now(urgent[0])
-        worker = asyncio.create_task(work.run_overlapping(lambda: asyncio.sleep(0)))
+        worker = asyncio.create_task(work.run_overlapping(prepare=lambda: asyncio.sleep(0)))
         await asyncio.sleep(1)
         assert [await work.start_now(record) for record in urgent] == [True, True, False]
         stored = [await records.get("acme", record.id) for record in urgent]

@@ -1,7 +1,6 @@
 """Tests for `Lag`, which estimates how long the oldest undecided (unprocessed) command has waited in the log.
 
-`lag.seen()` records a sample and returns the lag in seconds. The commands from `next_offset` to `end_offset`
-are waiting.
+`add_sample()` returns the lag in seconds. The commands from `next_offset` to `end_offset` are waiting.
 """
 
 from hypothesis import given

@@ -3,14 +3,22 @@
 A file holds paragraphs. Lines that begin with `#` are prose. A paragraph is a command, a line `----`, and
 its outcome. `pytest --regenerate` rewrites the outcomes. The commands are:
 
-    event main=2 waitlist=strict:3 holds=60     an open event; pools, then ticket types as std=main:15.00
-    register ann std std                        as the public; `by=organizer`, `code=…`, `key=…` may follow
-    confirm|release|cancel|extend|expire ann    `seat=2` for one ticket, `s=60` for seconds, `hold=1`
-    move ann seat=1 to=vip                      transfer ann to=bob; check-in ann seat=1; undo ann seat=1
-    set main=5 waitlist=skip:3 holds=none       a change of the event
-    open|close|call-off|end|continue            wait 90; wait day=105
-    remind                                      adopt 2, the rules version
-    again                                       the last command, once more; `again body=other`
+  event main=2 std=main:15.00     Open an event with a pool of 2 seats, and a ticket type that uses the pool.
+  set waitlist=strict:3 holds=60  Change the event. `event` and `set` accept the same settings.
+  open|close|call-off|end         Change the event's status.
+  register ann std std            Order two "std" tickets for Ann. Options: `by=organizer`, `code=…`, `key=…`.
+  confirm|release|expire ann      End Ann's seat reservation (hold). `hold=1` expires her first hold.
+  extend ann s=60                 Extend her hold by 60 seconds.
+  cancel ann                      Cancel her order, or only ticket 2 with `seat=2`.
+  move ann seat=1 to=vip          Change the type of ticket 1.
+  transfer ann to=bob             Give her order to Bob.
+  check-in|undo ann seat=1        Check in ticket 1, or undo the check-in.
+  erase ann                       Erase her personal data.
+  continue                        Promote more people from the waitlist.
+  remind                          Send the event's reminder.
+  wait 90                         Advance the clock by 90 seconds, or by days with `wait day=105`.
+  adopt 2                         Switch to version 2 of the business rules.
+  again                           Repeat the last command. `body=other` simulates a changed request body.
 """
 
 from __future__ import annotations
@@ -69,6 +77,7 @@ class TranscriptRunner:
             return self._describe_pools()
         if verb == "again":
             envelope, _ = self.partition.log[-1]
+            # The fingerprint stands for a hash of the request body, and is "f" in the original command.
             judgement = self.partition.judge(replace(envelope, fingerprint=settings.get("body", "f")))
         elif verb == "register":
             judgement = self._register(arguments[0], arguments[1:], settings)

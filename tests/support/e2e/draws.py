@@ -1,4 +1,9 @@
-"""Runs a draw (a ticket lottery) on real processes, using only HTTP and the entrants' mails."""
+"""Runs a draw (a ticket lottery) on real processes, using only HTTP and the entrants' mails.
+
+A test calls `Entrants.enter`, `close` and `check_results` in turn. The draw's "proof" is the public document
+with which anybody can recompute the result. The result depends on the list of entries, on a secret that the
+server reveals afterwards, and on the signature that a randomness beacon publishes for an agreed round.
+"""
 
 from __future__ import annotations
 
@@ -27,10 +32,10 @@ SHORT_LEASES = {"VELTRIX_NOTIFICATION_LEASE": "3s", "VELTRIX_SMTP_TIMEOUT": "2s"
 """Settings under which mails that a killed process had claimed are retried within seconds."""
 
 
-def kill_during_draw_environment(file: Path) -> dict[str, str]:
+def kill_during_draw_environment(marker_file: Path) -> dict[str, str]:
     """Return environment variables that kill the first process to reach the middle of a draw."""
-    file.touch()
-    return {"PYTHONPATH": str(Path(__file__).with_name("dying_draw")), "DYING_DRAW_FILE": str(file)}
+    marker_file.touch()
+    return {"PYTHONPATH": str(Path(__file__).with_name("dying_draw")), "DYING_DRAW_FILE": str(marker_file)}
 
 
 class Entrants:
@@ -74,7 +79,7 @@ class Entrants:
             "phase": "done",
             "secret": proof["secret"],
             "results_hash": proof["results_hash"],
-            "signature": sign(closing_proof["round"]),
+            "signature": sign(closing_proof["round"]),  # as the fake beacon signs it
         }
         emails, results = {}, {}
         for email, link in self._links.items():
@@ -86,7 +91,8 @@ class Entrants:
                 registration["waitlist_ahead"],
                 registration["version"],
             )
-        # Rebuild the published list of entries, from which the order of the draw is computed.
+        # Rebuild the published list of entries. Its header counts the removed entries (for each of four
+        # reasons), the free seats, and the seats taken outside the draw. Each entry then asks for 1 seat.
         entry_list = f"removed 0,0,0,0\nseats {SEATS}\noutside 0\n" + "".join(
             sorted(f"{entry_id(id_)} 1\n" for id_ in emails)
         )

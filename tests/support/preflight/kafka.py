@@ -13,17 +13,23 @@ from veltrix.app.engines import kafka_settings
 from veltrix.ops.preflight.kafka import judge_kafka
 
 
-def cluster_of(config, **node):
-    """Describe three valid remote brokers with topics. `node` overrides the first broker's settings."""
+def cluster_of(config, **first_broker_overrides):
+    """Describe a safely configured cluster of three remote brokers, with Veltrix's three topics."""
     settings = kafka_settings(config, "veltrix-test")
-    wanted = wanted_settings(settings, 2)
-    names = (settings.commands, settings.facts, settings.replies)
-    counts = (config.log.partitions, config.log.partitions, config.kafka.reply_partitions)
+    settings_by_topic = wanted_settings(settings, min_insync=2)
+    topic_names = (settings.commands, settings.facts, settings.replies)
+    partition_counts = (config.log.partitions, config.log.partitions, config.kafka.reply_partitions)
     topics = [
         Topic(
-            name, exists=True, topic_id="id", partitions=count, replicas=3, in_sync=3, settings=wanted[name]
+            name,
+            exists=True,
+            topic_id="id",
+            partitions=count,
+            replicas=3,
+            in_sync=3,
+            settings=settings_by_topic[name],
         )
-        for name, count in zip(names, counts, strict=True)
+        for name, count in zip(topic_names, partition_counts, strict=True)
     ]
     broker_settings = {
         "listeners": "TLS://:9092,CONTROLLER://10.0.0.1:9093",
@@ -32,12 +38,13 @@ def cluster_of(config, **node):
         "broker.session.timeout.ms": "2000",
         "min.insync.replicas": "2",
     }
-    nodes = [Node(number, f"kafka-{number}:9092", "", broker_settings) for number in (1, 2, 3)]
-    nodes[0] = replace(nodes[0], settings=broker_settings | node)
+    nodes = [Node(number, f"kafka-{number}:9092", error="", settings=broker_settings) for number in (1, 2, 3)]
+    nodes[0] = replace(nodes[0], settings=broker_settings | first_broker_overrides)
     brokers = tuple(Broker(number, f"kafka-{number}", 9092) for number in (1, 2, 3))
-    return Cluster("", Inspection("id", brokers, *topics), tuple(nodes))
+    return Cluster(error="", topics=Inspection("id", brokers, *topics), nodes=tuple(nodes))
 
 
 def kafka_findings(cluster):
+    """Return what the preflight checks report about the cluster, given a valid Veltrix configuration."""
     config = load_valid_config().config
     return list(judge_kafka(config, kafka_settings(config, "veltrix-test"), cluster))

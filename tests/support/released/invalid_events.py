@@ -38,12 +38,12 @@ from veltrix.domain.events.event import (
 )
 
 Changes = dict[str, Any]
-TITLE, LONG = text("Title"), "x" * (limits.TEXT_MAX_CHARS + 1)
-SERIES, PASS, CODE = (
-    SeriesMembership("series-1"),
-    PassTerms(visits=5, months=12, ticket="std"),
-    AccessCode("hash"),
-)
+"""Fields that override those of a valid event."""
+TITLE = text("Title")
+LONG = "x" * (limits.TEXT_MAX_CHARS + 1)
+SERIES = SeriesMembership("series-1")
+PASS = PassTerms(visits=5, months=12, ticket="std")
+CODE = AccessCode("hash")
 DAY = Day("day-1", "2027-05-01T10:00", "2027-05-01T18:00")
 POOLS = (PoolSpec("main", capacity=10), PoolSpec("side", capacity=10))
 
@@ -67,10 +67,11 @@ def refuse_creations(partition: Partition, specs: list[EventSpec]) -> None:
 
 def invalid_changes(partition: Partition) -> None:
     """Submit invalid changes to a published event, then remove a pool from a draft, which is allowed."""
-    spec = event_spec(pools=POOLS, form=Form(2), **_second_category())
+    spec = event_spec(pools=POOLS, form=Form(version=2), **_second_category())
     event = partition.create(spec)
     for changes in (
-        {"form": Form(1)},
+        {"form": Form(version=1)},  # an older version
+        # New questions without a new version.
         {"form": Form(version=2, min_version=1, questions=(Question("diet", TITLE),))},
         _second_category(addon_to=()),
         _second_category(currency="CHF"),
@@ -80,34 +81,39 @@ def invalid_changes(partition: Partition) -> None:
             commands.ChangeEvent(replace(spec, **changes), if_version=2), event
         ).decision.refusal
     draft = partition.create(replace(spec, slug="draft"), opened=False)
-    partition.submit(commands.ChangeEvent(event_spec(slug="draft", form=Form(2)), if_version=1), draft)
+    partition.submit(
+        commands.ChangeEvent(event_spec(slug="draft", form=Form(version=2)), if_version=1), draft
+    )
 
 
 def _second_category(**fields: Any) -> Changes:
+    """Give the event a valid ticket type "std", and a ticket type "other" with these fields."""
     return {"categories": (make_ticket_type("std"), make_ticket_type("other", **fields))}
 
 
 def _too_many(limit: int) -> list[str]:
+    """Return one more distinct key than the limit allows."""
     return [f"k{number}" for number in range(limit + 1)]
 
 
 def _texts_and_times() -> Iterator[Changes]:
-    yield {"title": Text("en", {})}
+    yield {"title": Text("en", {})}  # no text in the default language
     yield {"title": Text("en-k0", {f"en-{key}": "Title" for key in _too_many(limits.LANGUAGES_MAX)})}
-    yield {"title": Text("?", {"?": "Title"})}
+    yield {"title": Text("?", {"?": "Title"})}  # not a language code
     yield {"languages": ("?",)}
-    yield {"join_url": "http://example.org"}
+    yield {"join_url": "http://example.org"}  # not HTTPS
     yield {"time_zone": "localtime"}
-    yield {"starts_local": "1960-05-01T10:00"}
-    yield {"ends_local": DAY.starts_local}
-    yield {"windows": (Window(-1),)}
-    yield {"windows": (Window(NOW_MS, NOW_MS),)}
+    yield {"starts_local": "1960-05-01T10:00"}  # too far in the past
+    yield {"ends_local": DAY.starts_local}  # does not end after its start
+    yield {"windows": (Window(opens_ms=-1),)}
+    yield {"windows": (Window(opens_ms=NOW_MS, closes_ms=NOW_MS),)}
     yield {"days": tuple(replace(DAY, key=key) for key in _too_many(limits.EVENT_DAYS_MAX))}
-    yield {"days": (DAY, DAY)}
-    yield {"days": (DAY,), "series": SERIES}
-    yield {"days": (DAY, replace(DAY, key="day-2"))}
-    yield {"days": (DAY, Day("day-2", "2027-05-01T08:00", DAY.starts_local))}
-    yield {"days": (replace(DAY, cancelled=True),)}
+    yield {"days": (DAY, DAY)}  # a duplicate key
+    yield {"days": (DAY,), "series": SERIES}  # an event of a series cannot have days
+    yield {"days": (DAY, replace(DAY, key="day-2"))}  # overlapping days
+    yield {"days": (DAY, Day("day-2", "2027-05-01T08:00", DAY.starts_local))}  # out of order
+    yield {"days": (replace(DAY, cancelled=True),)}  # no day is left
+    # Reminders, in hours before the start: too many, a duplicate, too late and too early.
     for hours in (range(1, limits.REMINDERS_MAX + 2), [1, 1], [0], [limits.REMINDER_MAX_H + 1]):
         yield {"reminders": tuple(hours)}
     item = ProgrammeItem("10:00", TITLE)
@@ -117,18 +123,19 @@ def _texts_and_times() -> Iterator[Changes]:
 
 
 def _tickets() -> Iterator[Changes]:
-    yield {"categories": (make_ticket_type("std", addon_to=()),)}
+    yield {"categories": (make_ticket_type("std", addon_to=()),)}  # nothing but add-ons
+    # An add-on cannot be a pass, need approval, or let buyers choose the price.
     yield _second_category(addon_to=(), card=PASS)
     yield _second_category(addon_to=(), needs_approval=True)
     yield _second_category(addon_to=(), minimum_minor=0)
-    yield _second_category(needs_approval=True) | {"series": SERIES}
-    yield _second_category(group="meals")
-    yield _second_category(after="other")
+    yield _second_category(needs_approval=True) | {"series": SERIES}  # no approval in a series
+    yield _second_category(group="meals")  # only add-ons form groups
+    yield _second_category(after="other")  # a price step that follows itself
     yield _second_category(after="unknown")
-    yield _second_category(minimum_minor=1)
+    yield _second_category(minimum_minor=1)  # a minimum above the default price
     yield _second_category(worth_minor=-1)
-    yield _second_category(tax_parts=(TaxPart(TITLE, price_minor=0, rate_bp=10_001),))
-    yield {"payment": PaymentTerms(at_door=True), "holds": Holds(600)}
+    yield _second_category(tax_parts=(TaxPart(TITLE, price_minor=0, rate_bp=10_001),))  # over 100% tax
+    yield {"payment": PaymentTerms(at_door=True), "holds": Holds(ttl_s=600)}  # mutually exclusive
     for fields in ({"ends_days": -1}, {"instructions": text("")}):
         yield {
             "payment": PaymentTerms(
@@ -141,9 +148,9 @@ def _forms() -> Iterator[Changes]:
     yield {"form": Form(questions=tuple(Question(key, TITLE) for key in _too_many(limits.QUESTIONS_MAX)))}
     all_choices = ({}, {"": TITLE}, {"vegan": text("")}, dict.fromkeys(_too_many(limits.CHOICES_MAX), TITLE))
     for fields in (
-        {"kind": QuestionKind.PERMISSION, "required": True},
+        {"kind": QuestionKind.PERMISSION, "required": True},  # a permission must be voluntary
         *({"kind": QuestionKind.CHOICE, "choices": choices} for choices in all_choices),
-        {"asked_with": ("std",)},
+        {"asked_with": ("std",)},  # only a question per ticket can depend on the ticket type
         {"asked_with": ("std", "unknown"), "scope": QuestionScope.SEAT},
     ):
         yield {"form": Form(questions=(Question("diet", TITLE, **fields),))}
@@ -169,6 +176,7 @@ def _admission() -> Iterator[Changes]:
 
 
 def _draws() -> Iterator[EventSpec]:
+    """Yield events whose settings conflict with their draw (ticket lottery)."""
     yield draw_spec(starts_local="2027-01-01T10:00")
     yield draw_spec(needs_approval=True)
     yield draw_spec(invited_only=True)

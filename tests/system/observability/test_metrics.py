@@ -30,6 +30,7 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
                 "log_append_seconds_sum": (0.001, {}),
             },
         ),
+        # An HTTP request waited for the result of its command.
         (
             lambda m: m.waited("decided", seconds=0.02),
             {"decision_wait_seconds_count": (1, {"outcome": "decided"})},
@@ -38,6 +39,7 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
         (lambda m: m.gauge("held_requests", 7), {"http_held_requests": (7, {})}),
         (lambda m: m.gauge("stream_clients", 8), {"http_stream_clients": (8, {})}),
         (lambda m: m.gauge("keys_reserved", 9), {"keys_reserved": (9, {})}),
+        # The backlog of commands that wait to be processed.
         (
             lambda m: m.line(partition=2, undecided=10, oldest_s=1.5),
             {
@@ -65,6 +67,7 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
         ),
         (lambda m: m.unpublished(partition=1, facts=9), {"facts_unpublished": (9, {"partition": "1"})}),
         (lambda m: m.publish_failed(partition=1), {"publish_failed_total": (1, {})}),
+        # A call to PostgreSQL, which first waited for a free connection.
         (
             lambda m: m.called(writing=True, waited_s=0.01, seconds=0.02),
             {

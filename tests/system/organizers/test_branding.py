@@ -24,13 +24,18 @@ def decompression_bomb(side: int) -> bytes:
         return struct.pack(">I", len(content)) + checked + struct.pack(">I", zlib.crc32(checked))
 
     packer = zlib.compressobj(9)
-    row = bytes(1 + side // 8)
+    row = bytes(1 + side // 8)  # a filter byte, then eight black pixels per byte
     rows = b"".join(packer.compress(row) for _ in range(side)) + packer.flush()
+    # Width, height and one bit per pixel. The zeros mean greyscale and the default encoding.
     head = struct.pack(">IIBBBBB", side, side, 1, 0, 0, 0, 0)
     return b"\x89PNG\r\n\x1a\n" + chunk(b"IHDR", head) + chunk(b"IDAT", rows) + chunk(b"IEND", b"")
 
 
 async def test_uploads_become_small_pngs_without_metadata_at_content_based_urls():
+    """`image()` is a teal picture of 1200 x 300 pixels, with the author "Ada Lovelace" in its metadata.
+
+    As a logo, it is scaled down to 640 x 160.
+    """
     async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         urls = set()
         for image_format, mode in (("PNG", "RGBA"), ("JPEG", "RGB"), ("WEBP", "RGB")):
@@ -72,6 +77,7 @@ async def test_50_megapixel_photo_is_accepted_and_225_megapixels_are_refused_wit
     async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         path = "/v1/images?use=picture"
         headers = {"content-type": "application/octet-stream"}
+        # The padding makes the file as large as a real photo.
         accepted = await platform.organizer.post(
             path, content=photo.getvalue() + bytes(15_000_000), headers=headers
         )

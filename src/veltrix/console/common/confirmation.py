@@ -1,7 +1,8 @@
-"""Confirmation pages for actions that send mail, cancel tickets or close a sale.
+"""Confirmation pages for console actions that send mail, cancel tickets or close a sale.
 
-The page states who is affected and resubmits the original form, so it works without JavaScript. The form
-field `sure` lists the confirmations given so far.
+A form's handler returns `ask_confirmation(...)` unless `has_confirmed(fields)`. The page states who is
+affected, and submits the original form again with the confirmation's name added to the field `sure`. This
+works without JavaScript.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from veltrix.web.requests import HttpResponse
 ANNOUNCED_FIELDS: Final = ("starts_at", "ends_at", "time_zone", "venue", "days")
 """The event fields whose changes are mailed to attendees."""
 _CONTROL_FIELDS: Final = ("csrf", "lang", "sure")
+"""The fields that are not copied from the original form."""
 _ACTIVE_STATUSES: Final = ("confirmed", "held", "waitlisted", "applied", "entered")
 _NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "open_event",
@@ -35,7 +37,7 @@ _NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "move_event",
     "move_slots",
 )
-"""The names of the confirmations that are not shown as destructive."""
+"""The confirmations that are not styled as dangerous, by their key in the translations (`questions`)."""
 
 
 def has_confirmed(fields: Fields) -> bool:
@@ -65,8 +67,8 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     """Render the confirmation page whose texts are stored under `name`.
 
     - `people`: the number of mail recipients.
-    - `who`, `money`: values that are inserted into the texts.
-    - `choice`: the name of an optional extra field and of its label.
+    - `who`, `money`: the values of the texts' placeholders `{who}` and `{money}`.
+    - `choice`: the name of an extra field and of its label. As a checkbox, it is checked if `preselected`.
     - `options`: the (value, label) pairs of the extra field, with the default first.
     - `note`: a text below the extra field.
     - `offer_later_occurrences`: whether to offer applying the action to later occurrences of the series.
@@ -76,9 +78,9 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     - `announced`: changes as (field, old, new), which can be announced with a note or made silently.
     """
     texts = visitor.text["questions"]
-    custom_notice = texts[name].get("mailed")
+    custom_notice = texts[name].get("mailed")  # replaces the standard sentence about who gets a mail
     mail_notice = custom_notice or texts["mails" if people else "mails_zero"].format(count=people)
-    if fields.get("notify") == "no" and name == "later_dates":
+    if fields.get("notify") == "no" and name == "later_dates":  # a silent change to later occurrences
         mail_notice = texts["mails_zero"]
     elif people or custom_notice:
         mail_notice = visitor.mail_notice(f"{mail_notice} {texts[name].get('mail_content', '')}".strip())

@@ -1,4 +1,8 @@
-"""The console's editor for printable name badges, certificates and attendance lists."""
+"""The console's editor for printable name badges, certificates and attendance lists.
+
+The editor shows one `kind` of printout at a time: "badges", "certificates" or "lists". It saves the form as
+the event's print design through the HTTP API, which also renders the previews and PDFs.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +31,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
 _SINGLE_BADGE_SIZES: Final = ("90x55", "86x54", "74x105", "105x148")
+"""Width x height in mm of badges that are printed one per page, instead of on label sheets."""
 _LETTER_HEIGHT_MM: Final = 280
 """Label sheets up to this height are US Letter, and taller ones are A4."""
 _CUSTOM_SIZE: Final = "own"
@@ -35,8 +40,13 @@ _PARAMS_BY_FILE: Final = {
     "certificates": ("paper", *SELECTION_PARAM_NAMES),
     "attendance-list": ("paper", *SELECTION_PARAM_NAMES),
 }
-"""The query parameters that each PDF endpoint accepts."""
+"""The query parameters that each PDF endpoint accepts.
+
+`labels` is the label sheet or badge size, `codes` adds QR codes, and `skip` is the number of labels that are
+already used on the first sheet. The selection parameters filter the attendees.
+"""
 _FILE_BY_KIND: Final = {"badges": "badges", "certificates": "certificates", "lists": "attendance-list"}
+"""The name of the API's PDF endpoint for each kind of printout."""
 _CHECKBOX_FIELDS: Final = {
     "badges": ("title", "logo", "ticket", "addons", "codes"),
     "certificates": ("logo",),
@@ -78,7 +88,7 @@ class PrintPages:
                 kind: _parse_design(visitor, event, kind, fields)
             }
             await visitor.api.put(f"/v1/events/{event.id}/print-design", design)
-            if fields.get("for_all"):
+            if fields.get("for_all"):  # also make it the organizer's default design
                 await visitor.api.put("/v1/print-design", design)
         page = f"/console/events/{event.id}/print"
         selection = selection_of(visitor)
@@ -131,6 +141,7 @@ class PrintPages:
             kind=kind,
             file=_FILE_BY_KIND[kind],
             fields=fields,
+            # Key each validation error by its form field, which is the last part of the error's JSON pointer.
             faults={pointer.replace(":", "/").rpartition("/")[2]: text for pointer, text in faults.items()},
             tickets=[
                 (key, title)

@@ -34,6 +34,7 @@ def decision_times(history: History) -> list[RequestTimes]:
     pairs = []
     for command in history.commands.values():
         received_ns = [
+            # After a "202 Accepted", the client fetched the decision separately, at `settled_ns`.
             attempt.settled_ns or attempt.received_ns
             for attempt in command.attempts
             if attempt.answer is not None and attempt.received_ns is not None
@@ -44,7 +45,10 @@ def decision_times(history: History) -> list[RequestTimes]:
 
 
 def acceptance_times(history: History) -> list[RequestTimes]:
-    """Return when each `Prefer: wait=0` command was first sent and first acknowledged as logged."""
+    """Return when each command was first sent, and when the server first confirmed that it is in the log.
+
+    Only "impatient" requests show this time: with `Prefer: wait=0`, they do not wait for the decision.
+    """
     pairs = []
     for command in history.commands.values():
         if not command.first.impatient:
@@ -60,24 +64,25 @@ def acceptance_times(history: History) -> list[RequestTimes]:
 
 
 def longest_stall(pairs: Iterable[RequestTimes], from_s: float, until_s: float) -> float:
-    """Return the length of the longest stall that overlaps `from_s` to `until_s`, or 0.
+    """Return the length of the longest stall that overlaps `from_s` to `until_s`; 0 if below `STALL_MIN_S`.
 
-    A stall begins at the latest of `from_s`, the previous response, and the sending of the oldest waiting
-    request.
+    For example, responses arrive at 1 s and 9 s. If the second request was sent at 6 s, the stall lasts 3 s,
+    because nobody waited before that. Time before `from_s` does not count.
     """
     answered_and_sent = sorted((answered_s, sent_s) for sent_s, answered_s in pairs)
-    oldest_waiting_s = [0.0] * len(answered_and_sent)
-    oldest_s = float("inf")
-    for index in range(len(answered_and_sent) - 1, -1, -1):
-        oldest_s = min(oldest_s, answered_and_sent[index][1])
-        oldest_waiting_s[index] = oldest_s
+    # For each response, find the earliest sending time among the requests that were unanswered until then.
+    waiting_since_s = [0.0] * len(answered_and_sent)
+    earliest_sent_s = float("inf")
+    for index in reversed(range(len(answered_and_sent))):
+        earliest_sent_s = min(earliest_sent_s, answered_and_sent[index][1])
+        waiting_since_s[index] = earliest_sent_s
     longest_s = 0.0
     for index in range(1, len(answered_and_sent)):
         previous_response_s = answered_and_sent[index - 1][0]
         response_s = answered_and_sent[index][0]
         if response_s <= from_s or previous_response_s >= until_s:
             continue
-        longest_s = max(longest_s, response_s - max(previous_response_s, from_s, oldest_waiting_s[index]))
+        longest_s = max(longest_s, response_s - max(previous_response_s, from_s, waiting_since_s[index]))
     return longest_s if longest_s >= STALL_MIN_S else 0.0
 
 

@@ -1,7 +1,10 @@
-"""Computes how much of an online payment's failed refunds is still owed.
+"""Computes how much a buyer is still owed after refunds of an online payment have failed.
 
-The amount shrinks when the money pays for something else, moves with a rebooking, or is refunded in another
-way. A `PaymentShare` is the payment's money in one registration.
+For example, a refund of €30 fails, so €30 are owed. If €10 of that money then pay for an add-on, €20 remain.
+The debt also shrinks when the organizer repays it in another way.
+
+One payment can cover several registrations, so the debt is computed per `PaymentShare`: the payment's money
+in one registration, whose amounts are in `share.line`.
 """
 
 from __future__ import annotations
@@ -21,10 +24,11 @@ from veltrix.records.store import Record
 
 @dataclass(slots=True)
 class FailedRefund:
-    """A failed refund, and the holding that now contains its money."""
+    """A failed refund, and how much of it is still owed."""
 
     refund: OnlineRefund
     holding: PaymentShare
+    """The share of the payment that now contains the refund's money."""
     is_legacy: bool
     """Whether the refund failed in release 0.7.0 or older, which did not record failures in the registration.
 
@@ -61,44 +65,51 @@ class FailedRefunds:
     async def for_payment(
         self, record: Record[PaymentRecord], loaded: Mapping[str, PaymentShare] | None = None
     ) -> list[FailedRefund]:
-        """Return the payment's failed refunds, newest first. Holdings in `loaded` are not read again."""
+        """Return the payment's failed refunds, newest first.
+
+        `loaded` has the shares that the caller has already read, by registration id.
+        """
         failures = []
-        holdings = dict(loaded or {})
+        shares = dict(loaded or {})
         for refund in reversed(record.value.refunds):
             if refund.state is not RefundState.FAILED:
                 continue
-            holding = holdings.get(refund.registration) or await self.holdings.load(
+            share = shares.get(refund.registration) or await self.holdings.load(
                 refund.registration, record.id
             )
-            if holding is None:
+            if share is None:
                 continue
-            holdings[refund.registration] = holding
+            shares[refund.registration] = share
+            # `recorded`: the payment was credited to a registration. `seen`: the failure has been resolved.
             may_be_owed = refund.recorded and not refund.seen and not refund.nothing_owed
-            if may_be_owed and not is_failure_recorded(holding, refund):
-                holding = await self.legacy.follow_rebookings(holding)
-                holding = holdings.setdefault(holding.registration.id, holding)
-            is_legacy = may_be_owed and not is_failure_recorded(holding, refund)
-            failures.append(FailedRefund(refund, holding, is_legacy))
-        for holding in holdings.values():
-            _assign_owed(holding, [failure for failure in failures if failure.holding is holding])
+            if may_be_owed and not is_failure_recorded(share, refund):
+                # The registration does not list the failure, and its money may have moved to another date.
+                share = await self.legacy.follow_rebookings(share)
+                share = shares.setdefault(share.registration.id, share)
+            is_legacy = may_be_owed and not is_failure_recorded(share, refund)
+            failures.append(FailedRefund(refund, share, is_legacy))
+        for share in shares.values():
+            _assign_owed(share, [failure for failure in failures if failure.holding is share])
         return failures
 
 
-def _assign_owed(holding: PaymentShare, failures: list[FailedRefund]) -> None:
-    """Set `owed_minor` of each failure to its share of what the holding still owes."""
-    recorded_failures = [failure for failure in failures if is_failure_recorded(holding, failure.refund)]
+def _assign_owed(share: PaymentShare, failures: list[FailedRefund]) -> None:
+    """Divide the debt of one payment share among its failed refunds, by setting their `owed_minor`."""
+    recorded_failures = [failure for failure in failures if is_failure_recorded(share, failure.refund)]
     _distribute_owed(
-        holding.line.failed_minor,
+        share.line.failed_minor,
         [failure for failure in recorded_failures if not failure.refund.nothing_owed],
     )
     if legacy := [failure for failure in failures if failure.is_legacy]:
-        _distribute_owed(still_owed_minor(holding, [failure.refund for failure in legacy]), legacy)
+        _distribute_owed(still_owed_minor(share, [failure.refund for failure in legacy]), legacy)
     for failure in failures:
-        if not failure.refund.recorded and not failure.refund.seen:  # the payment is in no registration
+        # Money that was never credited to a registration cannot be spent, so all of it stays owed.
+        if not failure.refund.recorded and not failure.refund.seen:
             failure.owed_minor = failure.refund.amount_minor
 
 
 def _distribute_owed(owed_minor: int, failures: list[FailedRefund]) -> None:
+    """Assign the debt to the failures in list order, each up to the amount of its refund."""
     for index, part_minor in take_in_order(
         owed_minor, enumerate(failure.refund.amount_minor for failure in failures)
     ):

@@ -1,7 +1,7 @@
 """Tracks the online payments that need the organizer's attention.
 
 These are disputed payments, payments with a failed refund, and payments whose refund is waiting because the
-organizer's balance at the provider is too low. A "holding" is one registration's share of a payment.
+organizer's balance at the provider is too low. Amounts named `_minor` are in minor units, such as cents.
 """
 
 from __future__ import annotations
@@ -41,11 +41,17 @@ class _StuckMoney:
     record: Record[PaymentRecord]
     event: Event
     failed_minor: int
+    """The amount that the buyer is still owed because refunds of this payment failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class UnsendableMoney:
-    """Previews which part of a refund the provider will not send, so that the organizer can be warned."""
+    """Predicts which part of a planned refund the provider will not send, to warn the organizer beforehand.
+
+    For example, a buyer paid €50, and a refund of €20 failed. If the organizer now refunds everything, €50
+    are owed, of which the failed €20 are not sent again. After a chargeback of the payment, none of the €50
+    is sent.
+    """
 
     by_registration: Mapping[str, Sequence[_StuckMoney]]
 
@@ -54,30 +60,40 @@ class UnsendableMoney:
         return self.preview(registration, cancelled=cancelled, percent=percent)[1]
 
     def preview(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> tuple[int, int]:
-        """Return the amount that the organizer's decision would refund, and the part that cannot be sent.
+        """Return the amount of a planned refund, and the part of it that cannot be sent.
 
-        `cancelled` assumes that the event is cancelled. A `percent` of 0 means a full refund, whose amounts
-        include what is already owed. For a percentage, they cover only what it adds.
+        Both are 0 if the registration has no stuck payment, or if the refund adds nothing to what is owed.
+
+        - `cancelled`: calculate as if the event were already cancelled.
+        - `percent`: the size of a partial refund, which excludes what the buyer is already owed.
+        - Without `percent`, everything is refunded, including what is already owed.
         """
-        payments = self.by_registration.get(registration.id)
-        if not payments:
+        stuck_payments = self.by_registration.get(registration.id)
+        if not stuck_payments:
             return 0, 0
-        event = replace(payments[0].event, status=EventStatus.CANCELLED) if cancelled else payments[0].event
-        after_decision = if_decided(event, registration, percent=percent)
-        before_minor, after_minor = (
-            statement_of(event, state).owed_minor for state in (registration, after_decision)
+        event = (
+            replace(stuck_payments[0].event, status=EventStatus.CANCELLED)
+            if cancelled
+            else stuck_payments[0].event
         )
-        if after_minor <= before_minor:
+        # A copy of the registration, as it would be if the organizer granted the refund.
+        with_refund = if_decided(event, registration, percent=percent)
+        owed_before_minor, owed_after_minor = (
+            statement_of(event, state).owed_minor for state in (registration, with_refund)
+        )
+        if owed_after_minor <= owed_before_minor:
             return 0, 0
-        unsent_minor = 0
-        for stuck in payments:
-            owed_minor = holding_of(event, after_decision, stuck.record.id).line.owed_minor
+        unsendable_minor = 0
+        for stuck in stuck_payments:
+            # The part of the refund that would go back through this payment.
+            owed_minor = holding_of(event, with_refund, stuck.record.id).line.owed_minor
             if percent:
                 owed_minor -= holding_of(event, registration, stuck.record.id).line.owed_minor
+            # A failed refund is already owed, so only a full refund includes it.
             failed_minor = 0 if percent else min(owed_minor, stuck.failed_minor)
             is_charged_back = stuck.record.value.is_charged_back(owed_minor - failed_minor)
-            unsent_minor += owed_minor if is_charged_back else failed_minor
-        return after_minor - (before_minor if percent else 0), unsent_minor
+            unsendable_minor += owed_minor if is_charged_back else failed_minor
+        return owed_after_minor - (owed_before_minor if percent else 0), unsendable_minor
 
 
 class WaitingSum(msgspec.Struct):
@@ -163,16 +179,16 @@ class PaymentProblemIndex:
         """Find the money that cannot be refunded, in all events: one payment may span several."""
         by_registration: dict[str, list[_StuckMoney]] = {}
         for record in await self.list_indexed(organizer):
-            value = record.value
-            if not value.blocks_automatic_refunds:
+            payment = record.value
+            if not payment.blocks_automatic_refunds:
                 continue
-            known_ids = (value.registration, *value.dates, *value.transferred, *value.versions)
-            holdings = await self._failures.holdings.find_all(record.id, (), known_ids)
-            failures = await self._failures.for_payment(record, holdings)
-            for registration_id, holding in holdings.items():
-                failed_minor = sum(failure.owed_minor for failure in failures if failure.holding is holding)
+            known_ids = (payment.registration, *payment.dates, *payment.transferred, *payment.versions)
+            shares = await self._failures.holdings.find_all(record.id, (), known_ids)
+            failures = await self._failures.for_payment(record, shares)
+            for registration_id, share in shares.items():
+                failed_minor = sum(failure.owed_minor for failure in failures if failure.holding is share)
                 by_registration.setdefault(registration_id, []).append(
-                    _StuckMoney(record, holding.event, failed_minor)
+                    _StuckMoney(record, share.event, failed_minor)
                 )
         return UnsendableMoney(by_registration)
 
@@ -187,11 +203,11 @@ class PaymentProblemIndex:
                 continue
             if (record := await self._payments.get(event.organizer, line.payment.reference)) is None:
                 continue
-            holding = holding_of(event, registration, record.id)
+            share = holding_of(event, registration, record.id)
             owed_minor = sum(
                 failure.owed_minor
-                for failure in await self._failures.for_payment(record, {registration.id: holding})
-                if failure.holding is holding
+                for failure in await self._failures.for_payment(record, {registration.id: share})
+                if failure.holding is share
                 and failure.refund.lacked_balance
                 and failure.refund.id not in record.value.dismissed
             )

@@ -1,9 +1,11 @@
-"""Reads the chosen time slots from an order form.
+"""Converts between the fields of an order form and the time slots that the buyer chose.
 
-A slot is a bookable time within an event, and a row is a sequence of slots for certain ticket types
-(`categories`). The fields `slot`, `slot1` and so on hold the tickets' entry times. Fields that begin with
-`s0.t.` hold the slots of the first ticket's add-ons, such as workshops. An add-on's value ends with
-`WAITLIST_SUFFIX` if the page showed the slot as full.
+An event offers slots in rows. A museum may have the row "entry" with its entry times, and the row "tour" with
+the times of a guided tour, which is an add-on. Each row applies to certain ticket types (`row.categories`). A
+submitted form then has fields such as:
+
+- `slot=entry/2`: the tickets enter in the second slot of the row "entry".
+- `s0.t.tour/3=tour/3`: the first ticket (`s0`) has a timed add-on (`t`), the third tour.
 """
 
 from __future__ import annotations
@@ -19,20 +21,28 @@ from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.slots.timetable import Slot, find_slot
 
 SLOT_FIELD: Final = re.compile(r"slot[0-9]{0,2}|s[0-9]{1,2}\.t\..{1,64}")
+"""Matches the names of both kinds of field."""
 WAITLIST_SUFFIX: Final = "~"
+"""Ends the value of an add-on's field if the page showed the slot as full."""
 
 
 def entry_fields(spec: EventSpec) -> dict[str, str]:
-    """Map each row of entry slots to its form field. Rows for the same ticket types share a field."""
-    names: dict[frozenset[str], str] = {}
+    """Return the name of the form field for each row of entry slots, by row key.
+
+    Rows for the same ticket types share a field. The fields are named `slot`, `slot1`, `slot2` and so on.
+    """
+    field_by_ticket_types: dict[frozenset[str], str] = {}
     return {
-        row.key: names.setdefault(frozenset(row.categories), f"slot{len(names) or ''}")
+        row.key: field_by_ticket_types.setdefault(
+            frozenset(row.categories), f"slot{len(field_by_ticket_types) or ''}"
+        )
         for row in spec.slot_rows
         if not spec.is_addon_row(row)
     }
 
 
 def entry_slot(values: Mapping[str, str], type_key: str, spec: EventSpec) -> Slot | None:
+    """Return the entry slot that was chosen for a ticket type, if any."""
     chosen = (find_slot(spec, values.get(name)) for name in entry_fields(spec).values())
     return next((slot for slot in chosen if slot and type_key in slot.row.categories), None)
 
@@ -62,11 +72,11 @@ def slot_request(
 
 def slot_fields_of(order: Registration, spec: EventSpec) -> dict[str, str]:
     """Return the form fields that preselect the slots of an existing order."""
-    names = entry_fields(spec)
+    field_by_row = entry_fields(spec)
     fields = {}
     for index, ticket in enumerate(order.tickets()):
         if ticket.slot:
-            fields[names[row_key_of(ticket.slot)]] = ticket.slot
+            fields[field_by_row[row_key_of(ticket.slot)]] = ticket.slot
         addons = active_addons(order, ticket.number)
         fields |= {f"s{index}.t.{addon.slot}": addon.slot for addon in addons if addon.slot}
     return fields

@@ -20,6 +20,7 @@ from veltrix.adapters.etcd.transport import LeaseGone
 from veltrix.domain.decider import NEWEST_RULES
 
 LAST_SEEN_REVISION = 44
+"""The revision that the reconciler saw before etcd lost its data and began again at 1."""
 
 
 class FakeEtcd:
@@ -79,13 +80,14 @@ async def test_no_claim_is_granted_after_etcd_reset_until_keys_are_listed_again(
         await until(lambda: listing_requests)
         await asyncio.sleep(0.4)  # several retries, none of which may write
         assert not claim.future.done()
-        assert store.revision < 5
+        assert store.revision < 5  # only the first attempt's few writes
         assert listing_requests == [True]
         with reconciler.lock:
             reconciler.cache.apply_listing(Listing(tuple(store.keys.values()), store.revision, cluster_id=2))
             reconciler.has_listing = True
             reconciler.wake()
         grant = await asyncio.wait_for(claim.future, 10)
+        # The low revision makes the reset detectable: the term cannot pass for a recent one.
         assert grant.term.revision < LAST_SEEN_REVISION
     finally:
         reconciler.stop()
@@ -96,6 +98,7 @@ class LeaseLosingEtcd(FakeEtcd):
     """A fake etcd whose lease expires, with its keys, while the first response is in flight."""
 
     reconciler: Reconciler | None = None
+    """The reconciler to notify when the lease expires; None once it has expired."""
 
     def txn(
         self,

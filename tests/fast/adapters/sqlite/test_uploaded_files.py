@@ -18,10 +18,15 @@ async def test_legacy_upload_is_migrated_to_a_file_and_deleted_with_its_rows(tmp
     The upload "form" has two parts and belongs to the organizer "acme". `forget` returns the number of
     deleted rows.
     """
-    parts = [Document("acme", FILE_PART, f"form.{n}", os.urandom(200_000), 1, about="form") for n in (1, 0)]
+    # In descending order of id, as the store lists them.
+    parts = [
+        Document("acme", FILE_PART, part_id, content=os.urandom(200_000), created_ms=1, about="form")
+        for part_id in ("form.1", "form.0")
+    ]
     legacy_store = SqlDocuments(await DocumentsFile.open(tmp_path / "documents.db"))
     await legacy_store.add(parts)
     await legacy_store.close()
+    # Each pass ends with a migration. The second migration must be harmless.
     for is_migrated in (False, True):
         documents = await SqliteDocuments.open(tmp_path)
         assert await documents.documents(Selection("acme", FILE_PART, about="form"), limit=9) == parts
@@ -29,7 +34,8 @@ async def test_legacy_upload_is_migrated_to_a_file_and_deleted_with_its_rows(tmp
         assert ((tmp_path / "documents.db").stat().st_size < 200_000) == is_migrated
         migrate_uploads_to_files(tmp_path)
     (rows,) = Dump(tmp_path).rows("registration.documents")
-    assert [row[-1] for row in reversed(rows)] == [part.content for part in parts]
+    dumped_contents = [content for *_, content in rows]  # in ascending order of id
+    assert dumped_contents == [part.content for part in reversed(parts)]
 
     documents = await SqliteDocuments.open(tmp_path)
     assert await documents.forget("other", "form") == 0

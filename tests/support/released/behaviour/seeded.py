@@ -1,6 +1,7 @@
-"""Random API scenarios (stories) for comparing releases.
+"""Generates random API scenarios ("stories"), which reveal differences in behaviour between releases.
 
-Choices depend only on the seed, so every version receives the same requests.
+A story opens an event on a `Site` (an in-process installation in virtual time), and then places, pays and
+changes orders. Choices depend only on the seed, so every release receives the same requests.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from tests.support.released.behaviour.site import Site
 STEPS = 12
 NAMES = ("Ada", "Bob", "Cleo", "Dan", "Eve", "Finn")
 BASKETS = (("std",), ("std", "std"), ("vip", "std"), ("free",))
+"""The ticket types that one order may contain."""
 EVENT_OVERRIDES_BY_KIND: dict[str, shop.Json] = {
     "online": {"payment": shop.PAYMENT | {"online": {"minutes": 600}}},
     "waitlist": {
@@ -46,10 +48,11 @@ def parts_of(seed: int) -> list[Callable[[Site], None]]:
         begin(site)
         end(site)
 
-    has_update = (
-        seed + seed // len(EVENT_OVERRIDES_BY_KIND)
-    ) % 2 and kind != "online"  # the provider's state is not saved
-    return [begin, end] if has_update else [whole]
+    # Seeds cycle through the kinds. Adding the cycle's number upgrades each kind in every other cycle.
+    cycle = seed // len(EVENT_OVERRIDES_BY_KIND)
+    can_upgrade = kind != "online"  # the fake payment provider's state is not saved between parts
+    has_upgrade = can_upgrade and (seed + cycle) % 2 == 1
+    return [begin, end] if has_upgrade else [whole]
 
 
 @dataclass
@@ -77,8 +80,9 @@ class Sale:
             if step % 4 == 0:
                 self._register(site)
             else:
+                # Change one of the last two orders, more often the newest.
                 self._change(site, self.random.choice([*self.orders[-2:], self.orders[-1]]))
-        site.wait(self.random.choice([1, 8, 30]))
+        site.wait(days=self.random.choice([1, 8, 30]))
 
     def finish(self, site: Site) -> None:
         site.api("PATCH", self.event, {"venue": "Town hall"})
@@ -97,7 +101,7 @@ class Sale:
         public = choose([True, True, False])
         order = shop.register(site, self.event, choose(NAMES), *choose(BASKETS), public=public, **fields)
         self.orders.append(order)
-        if self.random.random() < 0.25:
+        if self.random.random() < 0.25:  # leave a quarter of the new orders unapproved, unconfirmed or unpaid
             return
         if self.kind == "approval":
             site.api("POST", f"{order.path()}/{choose(['approve', 'approve', 'decline'])}", {})
