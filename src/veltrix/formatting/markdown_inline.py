@@ -21,9 +21,16 @@ _REMOVE_PLACEHOLDERS: Final = {ord(_LINE_START): " ", ord(_PLACEHOLDER_LETTER): 
 _TAGS: Final = {"Strong": "b", "Emphasis": "i", "Strikethrough": "s"}
 _SCHEME: Final = r"(?i:https?://|mailto:|tel:|www\.)"
 _MAIL: Final = r"(?<![\w.+-])[\w.+-]++@\w[\w-]*+(?:\.\w[\w-]*+)+"
+# A bare URL. It may contain brackets, as in `?tag[]=1`, unless they begin a Markdown link.
 _URL: Final = r"""(?i:https?://|(?<![\w.@/-])www\.)(?:[^\s\[\]<>"*]|\[\w*+\](?!\())++"""
 _ADDRESS: Final = re.compile(f"(?P<url>{_URL})|{_MAIL}")
 _DESTINATION: Final = re.compile(_SCHEME)
+# The pieces of a line that `_escape_text` keeps or escapes, in the order of the alternatives:
+# - markup (kept): a code span; a link's end, `](url "title")`; `<url>` or `<mail>`; `~~`; an image's `!`.
+# - path (escaped): a Windows path such as `C:\files` or `\\server`.
+# - escape (kept): punctuation that the author has already escaped with a backslash.
+# - stars: asterisks, which are kept only if they can open or close emphasis.
+# - the rest (escaped): bare URLs, e-mail addresses, and special characters outside of the markup above.
 _TOKEN: Final = re.compile(
     rf"""
       (?P<markup>
@@ -79,7 +86,10 @@ def inline_to_text(lines: Sequence[str]) -> str:
 
 
 def _events(lines: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """Yield parser events as (kind, value). Images become links, so that nothing loads from other sites."""
+    """Yield parser events as (kind, value). Images become links, so that nothing loads from other sites.
+
+    The kinds are "text", "code", "break", "tag" (with an HTML tag), and "link" and "link_end" (with the URL).
+    """
     source = "\n".join(_LINE_START + _escape_text(line.translate(_REMOVE_PLACEHOLDERS)) for line in lines)
     events: Iterator[Any] = pyromark.events(source, options=pyromark.Options.ENABLE_STRIKETHROUGH)
     links = list[str]()
@@ -98,11 +108,13 @@ def _events(lines: Sequence[str]) -> Iterator[tuple[str, str]]:
             if name in _TAGS:
                 yield "tag", f"<{'' if kind == 'Start' else '/'}{_TAGS[name]}>"
             elif name in ("Link", "Image") and kind == "Start":
+                # Push the URL on the stack of open links. A nested or disallowed link gets "", so that only
+                # its text is shown.
                 links.append("" if links else _destination(details))
                 if links[-1]:
                     yield "link", links[-1]
             elif name in ("Link", "Image") and (url := links.pop()):
-                if previous_kind == "Start":
+                if previous_kind == "Start":  # the link has no text, so show its URL
                     yield "text", url
                 yield "link_end", url
         previous_kind = kind

@@ -62,14 +62,20 @@ def name_among(cells: Sequence[str], address: str, leading: int) -> str:
     names = [name for cell in cells[: limits.PASTED_COLUMNS_MAX] if (name := display_name(cell, address))]
     names = [name for name in names if not any(map(str.isdigit, name))]
     names_in_address = [name for name in names if occurs_in(name, address)]
+    # "Tom Wolf | Acme | wolf@…": the first of several cells has more than one word, and no other cell matches
+    # the address.
     if leading > 1 and len(names) > 1 and names_in_address in ([], names[:1]) and " " in names[0]:
         has_family_name = occurs_in(names[0].split()[-1], address)  # otherwise these may be two given names
         return names[0] if has_family_name else ""
+    # There is only one candidate, or only one matches and is a full name: "Acme | Tom Wolf | wolf@…".
     if len(names) == 1 or (len(names_in_address) == 1 and " " in names_in_address[0]):
         return (names_in_address or names)[0]
+    # "Tom Wolf | info@… | Berlin": nothing matches, but only the first candidate has several words.
     if names and not names_in_address and [name for name in names if " " in name] == names[:1]:
         return names[0]
-    # Otherwise, look for a given name and a family name in two separate cells.
+    # Otherwise, look for a given name and a family name in two separate cells. Either both match
+    # ("Acme | Tom | Wolf | tom.wolf@…"), or the first matches and is followed by the second
+    # ("Tom | Wolf | Acme | tom@…"), or they are the only candidates.
     pair = (
         names_in_address
         if len(names_in_address) == 2
@@ -79,6 +85,7 @@ def name_among(cells: Sequence[str], address: str, leading: int) -> str:
     )
     if len(pair) != 2 or not _FAMILY_NAME.fullmatch(pair[1]) or (" " in pair[0] and not names_in_address):
         return ""
+    # In "Wolf | Tom | tom.wolf@…", the address suggests that the second cell is the given name.
     may_be_reversed = fold_name(address).startswith(fold_name(pair[1]))
     return "" if may_be_reversed else " ".join(pair)[: limits.NAME_MAX_CHARS]
 

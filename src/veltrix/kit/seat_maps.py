@@ -43,6 +43,7 @@ class Drawing:
 
     def __init__(self, hall: Hall, rows: Sequence[Row]) -> None:
         self.hall = hall
+        # The drawing has room for at least 12 seats, plus margins that together are as wide as 3 seats.
         self.width = (max(12, *(len(row.cells) for row in rows)) + 3) * self.pitch
         self.height = _FIRST_ROW_Y + len(rows) * self.pitch
         self.rows = [(row, _FIRST_ROW_Y + index * self.pitch) for index, row in enumerate(rows)]
@@ -50,11 +51,15 @@ class Drawing:
         self.areas = {pool: area_class(hall, pool) for pool in pools}
 
     def x(self, row: Row, position: int) -> int:
+        """Return the x coordinate of a seat's centre. `position` counts from 0, and the row is centred."""
         return (self.width + (2 * position + 1 - len(row.cells)) * self.pitch) // 2
 
     @cached_property
     def dots(self) -> dict[str, str]:
-        """The SVG path segment of each seat. A wheelchair space's segment includes its companion seat."""
+        """The SVG path segment of each seat. A wheelchair space's segment includes its companion seat.
+
+        A segment is a line of length zero (`h0`), which its line caps turn into a dot.
+        """
         dots: dict[str, str] = {}
         for row, y in self.rows:
             dots |= {
@@ -123,6 +128,7 @@ class SeatMap:
     def party_label(self, row: Row) -> str:
         """Return the label for several seats in the row, with a placeholder for their numbers."""
         section = next((seat.section for seat in row.cells if seat), "")
+        # A count of at least 2 selects the plural.
         return row_label(section, row.name, max(2, len(self.tickets)), "{seats}", self._language)
 
     def options(self, ticket: MapTicket) -> Markup:

@@ -1,6 +1,7 @@
 """The result types of an on-sale prediction, which the command line and the console format.
 
-Times are relative to the start of the on-sale.
+An on-sale is the rush when ticket sales open, and times are relative to its start. The capacity planner
+simulates it at a fast, a likely and a slow server speed, so most results are a `Range`.
 """
 
 from __future__ import annotations
@@ -15,13 +16,13 @@ class Resource(StrEnum):
     """A possible bottleneck. `TLS` means that handshakes use most of the CPU. `GENERATOR` occurs only in load
     tests."""
 
-    HTTP = "http"
-    DECIDER = "decider"
+    HTTP = "http"  # the processes that serve requests
+    DECIDER = "decider"  # the process that accepts or refuses orders
     CORES = "cores"
     TLS = "tls"
     BANDWIDTH = "bandwidth"
     DATABASE = "database"
-    GENERATOR = "generator"
+    GENERATOR = "generator"  # the program that simulates the buyers
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +47,7 @@ class Verdict(StrEnum):
     """From best to worst. `SLOW`: nothing fails, but people may get a page that retries, or wait longer than
     `limits.PLAN_SLOW_S`. `CLOSE`: something fails at one end of the range, but not at the other."""
 
-    HOLDS = "holds"
+    HOLDS = "holds"  # the server copes, without failures or long waits
     SLOW = "slow"
     CLOSE = "close"
     FAILS = "fails"
@@ -67,7 +68,7 @@ class WaitKind(StrEnum):
 class TroubleKind(StrEnum):
     MEMORY = "memory"
     PATIENCE = "patience"  # browsers stop trying after `limits.PLAN_PATIENCE_S`
-    PAYMENTS = "payments"  # holds end before the provider gets to them
+    PAYMENTS = "payments"  # reservations expire before the payment provider can serve their buyers
     MAILS = "mails"
 
 
@@ -98,16 +99,16 @@ class Failure:
 
 
 class ChangeKind(StrEnum):
-    ECDSA = "ecdsa"
-    TLS_ELSEWHERE = "tls_elsewhere"
-    CACHE = "cache"
+    ECDSA = "ecdsa"  # use an ECDSA certificate, whose handshakes are cheaper than with RSA
+    TLS_ELSEWHERE = "tls_elsewhere"  # terminate TLS on another machine
+    CACHE = "cache"  # put a cache in front of the public pages
     PROCESSES = "processes"
     CORES = "cores"
     DECIDERS = "deciders"
     BANDWIDTH = "bandwidth"
     MEMORY = "memory"
     MAIL_LIMIT = "mail_limit"
-    PAY_LATER = "pay_later"
+    PAY_LATER = "pay_later"  # let buyers pay after the rush
 
 
 @dataclass(frozen=True, slots=True)

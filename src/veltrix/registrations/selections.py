@@ -29,7 +29,9 @@ from veltrix.web.problems import invalid_query
 _Value = TypeVar("_Value", bound=StrEnum)
 _RETURNED: Final = "returned"
 _STATUSES_AFTER_0_7: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
+"""The statuses that release 0.7.0 rejects in a stored selection, which matters during an upgrade."""
 _SUSPICIOUS: Final = "^(true|(mailbox|network)-reg_[0-9a-f]{32})$"
+"""The values of `suspicious`: "true", or the id of a group of unpaid orders from one mailbox or network."""
 
 
 def _enum_list_param(name: str, meaning: str, values: Collection[StrEnum]) -> QueryParam:
@@ -120,7 +122,9 @@ SELECTION_PARAM_NAMES: Final = tuple(param.name for param in (*FILTER_PARAMS, *S
 async def select_registration_ids(
     people: PeopleSearch, signer: Signer, event: Event, parameters: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """Return the ids of all registrations that are in a selection now, in their order before any draw.
+    """Return the ids of all registrations that are in a selection now, oldest first.
+
+    The order is that of their arrival, even if a draw (ticket lottery) has reordered them since.
 
     Waits until the search index has loaded the event. Raises `Problem` for an invalid parameter, and
     `Unavailable`.

@@ -21,10 +21,15 @@ from veltrix.formatting.pasted_text import Labels, plain_text, unwrapped
 
 _SEPARATORS: Final = re.compile(r"[\W_]+")
 _WORD: Final = re.compile(r"[^\W_]+")
+# Three VAT prefixes are not ISO country codes: EL (Greece), XI (Northern Ireland), and EU (businesses from
+# outside the EU that are registered in it).
 _EUROPEAN: Final = frozenset(country.upper() for country in european.MEMBER_STATES) | {"EL", "EU"}
 _VALIDATED_COUNTRIES: Final = _EUROPEAN | {"GB", "CH", "NO"}
 _COUNTRY_PREFIXES: Final = frozenset({*COUNTRIES, "EL", "XI"})
-"""What a VAT ID in an electronic invoice may begin with (BR-CO-09)."""
+"""What a VAT ID in an electronic invoice may begin with (rule BR-CO-09 of the standard EN 16931)."""
+# Patterns, separated by spaces, for the words that people paste before a number, as in "VAT reg. no. 123".
+# The last two tell "no" (number) from Norway's prefix NO. It is a label if a dot follows, or if it is a "No"
+# or "no" after other text and the Norwegian suffix MVA does not follow.
 _LABELS: Final = Labels(
     r"vat tax gst hst ust uid mwst tva btw iva moms mva abn ein tin trn gstin bn rfc siren siret id nr cf st "
     r"\w*steuer\w* \w*nummer \w*nr n[°º] number num[ée]ro fiscale? reg(?:istration)? identification "
@@ -98,11 +103,13 @@ def parse_vat_id(text: str, country: str) -> str | None:
         if country not in _VALIDATED_COUNTRIES and _is_national_vat_id(number, country):
             return candidate.upper()
     number = _compact(candidates[0])
-    is_foreign = number[:2] in COUNTRIES and number[:2] not in _VALIDATED_COUNTRIES
-    is_checked = country in _VALIDATED_COUNTRIES or (
+    # No candidate is valid. Accept the text anyway if its prefix, or else the address, belongs to a country
+    # that is not validated. Four leading letters are taken as part of the number, not as a country prefix.
+    has_unvalidated_prefix = number[:2] in COUNTRIES and number[:2] not in _VALIDATED_COUNTRIES
+    must_be_valid = country in _VALIDATED_COUNTRIES or (
         number[:2] in _VALIDATED_COUNTRIES and not number[:4].isalpha()
     )
-    return candidates[0] if is_foreign or not is_checked else None
+    return candidates[0] if has_unvalidated_prefix or not must_be_valid else None
 
 
 def international_vat_id(vat_id: str, country: str) -> str:
@@ -115,6 +122,7 @@ def international_vat_id(vat_id: str, country: str) -> str:
         return number
     if _format_if_valid(_prefix_of(country) + number, vat_id) or _is_national_vat_id(number, country):
         return number if prefix == country else _prefix_of(country) + number
+    # If the number begins with four letters, the first two may equal another country's code by chance.
     has_country = prefix in _COUNTRY_PREFIXES and (prefix == country or not number[:4].isalpha())
     return written if has_country and written.startswith(prefix) else ""
 

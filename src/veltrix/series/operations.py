@@ -120,6 +120,7 @@ class SeriesOperations:
         """Store a series. Its id is derived from the request, so that a repeated request finds the same
         one."""
         request_identity = self._submitter.request_identity(request, "POST /v1/series")
+        # Hash the request as for a command id, but with no event (""), and replace the id's prefix.
         parts = (organizer, request_identity.route, "", request_identity.credential, request_identity.key)
         series_id = SERIES + command_id(parts).partition("_")[2]
         if await self._store.records.get(organizer, series_id) is None:
@@ -150,18 +151,20 @@ class SeriesOperations:
         )
         _validate_course(calendar, spec.time_zone, only_together=body.only_together)
         await self._require_recurrence_support(calendar)
-        source_event = event_out(event, "", full=True, hashes=(await self._event_cache.find(event.id)).hashes)
+        source_event = event_out(
+            event, url="", full=True, hashes=(await self._event_cache.find(event.id)).hashes
+        )
         series = Series(
             template=copy_request_body(msgspec.to_builtins(source_event), body.codes),
-            model=calendar.starts,
+            model=calendar.starts,  # the start of the occurrence that the template describes
             calendar=calendar,
-            dates=[Occurrence(0, calendar.starts, event.id)],
+            dates=[Occurrence(number=0, at=calendar.starts, event=event.id)],
             next_number=1,
             open=event.status is EventStatus.OPEN if body.open is None else body.open,
             changeable_until=body.changeable_until,
             warn=body.warn,
             only_together=body.only_together,
-            unannounced=[(ChangeKind.SERIES_CREATED, "")],
+            unannounced=[(ChangeKind.SERIES_CREATED, "")],  # webhooks to send, as (kind, deduplication key)
         )
         now_ms = self._clock.now_ms()
         brandings = self._brandings

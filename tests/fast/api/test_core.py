@@ -39,6 +39,7 @@ DISTINGUISHING_FIELDS = {
 """For each id prefix, a field that the full object has and a mere reference to it lacks."""
 FIELDS_IGNORED_IN_SHAPE = {"ticket", "idempotency_key"}
 OPERATIONS_WITHOUT_API_KEY = {"getDecision"}
+"""Operations that need no API key, and whose objects are not compared with the organizer's view."""
 CORE_SCENARIOS = (
     scenarios.events, scenarios.event_parts, scenarios.registrations, scenarios.door, scenarios.messaging,
     scenarios.bank_refunds, scenarios.online_payments, scenarios.queues_and_codes,
@@ -47,10 +48,13 @@ CORE_SCENARIOS = (
 
 
 def objects_in(value):
+    """Yield every object in a JSON value, at any depth."""
     if isinstance(value, dict):
         yield value
-    for item in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
-        yield from objects_in(item)
+        yield from objects_in(list(value.values()))
+    elif isinstance(value, list):
+        for item in value:
+            yield from objects_in(item)
 
 
 def shape(value):
@@ -94,6 +98,7 @@ class CoreWalk(Walk):
                 and DISTINGUISHING_FIELDS.get(value["id"].partition("_")[0]) in value
             ):
                 assert shape(value) == shape(fetched[value["id"]]), name
+        # A part of an event, at /v1/events/{event}/<collection>, must match its copy inside the event.
         if step.operation.path.split("/")[4:5] in (["categories"], ["access-codes"], ["questions"]):
             read = (await organizer.get(response.headers.get("location", step.path))).json()
             assert shape(response.json()) == shape(read), name

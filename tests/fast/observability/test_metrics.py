@@ -67,6 +67,7 @@ def test_catalogue_follows_naming_conventions():
             assert metric.name.endswith("_seconds")
         assert bool(metric.buckets) == (metric.type is Type.HISTOGRAM)
         assert metric.unit or metric.type is not Type.HISTOGRAM
+        # Only a metric with a single label can declare its label values in advance.
         assert not metric.known or len(metric.labels) == 1
 
 
@@ -84,9 +85,11 @@ def test_latency_histograms_have_fine_buckets():
     """
     assert FINE_S[0] == 0.0001
     assert FINE_S[-1] == 10.0
+    # Each power of ten has at least ten buckets. The factor 0.999 allows for floating-point error.
     for decade in range(-4, 1):
         inside = [bound for bound in FINE_S if 10**decade * 0.999 <= bound < 10 ** (decade + 1) * 0.999]
         assert len(inside) >= 10
+    # Each bound is at most about a third above the previous one.
     assert all(1 < after / before <= 1.34 for fine in (FINE_S, MINUTES_S) for before, after in pairwise(fine))
     assert 1.0 in FINE_S
     assert 60.0 in MINUTES_S
@@ -140,11 +143,11 @@ def populated_metrics():
     metrics = Metrics("1.2.3", "registration")
     metrics.answered('/v1/"odd"\\{x}\n', "GET", status=200, seconds=0.01)
     metrics.answered("/v1/events", "POST", status=503, seconds=123.0)
-    metrics.progress(3, 2**40, 2**41)
+    metrics.progress(partition=3, next_offset=2**40, log_end=2**41)
     metrics.oldest_undecided(partition=3, seconds=1e-9)
     metrics.kafka_client("log-append", CLIENT)
-    metrics.line(0, 0, float("inf"))
-    metrics.line(1, 0, float("nan"))
+    metrics.line(partition=0, undecided=0, oldest_s=float("inf"))
+    metrics.line(partition=1, undecided=0, oldest_s=float("nan"))
     metrics.batch(partition=0, size=1_000_000, load_s=0.0, decide_s=0.1, commit_s=99.0)
     return metrics
 

@@ -20,16 +20,25 @@ from veltrix.ports.log import LogRecord
 from veltrix.processing.batch import decide_batch, read_entries
 
 TERM = Term(epoch=1, revision=1)
+"""The fencing token that a writer to the ledger needs. These tests have only one writer."""
+
+
+def ignore_progress(*_):
+    pass
 
 
 async def replay_across_logs(recorded, lengths):
-    """Process a recording in consecutive logs of these lengths, and return the last log and the ledger."""
+    """Process a recording in consecutive logs of these lengths, and return the last log and the ledger.
+
+    With `lengths` of [60, 0], a log of 60 commands is lost, and its replacement is still empty.
+    """
     ledger = MemoryLedger()
     partition = recorded.partition
     steps = iter(recorded.steps)
     state = PartitionState(partition)
     for generation, length in enumerate(lengths):
         log = MemoryLog(partition + 1, topic_id=f"log-{generation}", generation=generation)
+        # Switch the ledger to the new log. Each generation of the log has its own range of offsets.
         head = await ledger.rebind(partition, TERM, "test", log.identity)
         state.generation, state.next_offset = generation, head.next_offset
         for offset, step in zip(range(length), steps, strict=False):
@@ -43,13 +52,14 @@ async def replay_across_logs(recorded, lengths):
     return with_generation_offsets(log), ledger
 
 
-@pytest.mark.alike
+@pytest.mark.alike  # without --full, only the first case runs, so the newest version comes first
 @pytest.mark.parametrize("rules_version", recorded_versions()[::-1])
 async def test_recorded_logs_pass_after_their_loss(rules_version, request):
     """The facts alone rebuild every row, under each released rules version."""
     logs = read_recording(path_of(rules_version)).logs
-    for recorded in logs[:: 1 if request.config.getoption("--full") else 10]:
-        report = await audit(*await replay_across_logs(recorded, [len(recorded.steps), 0]), lambda *_: None)
+    sample = logs if request.config.getoption("--full") else logs[::10]
+    for recorded in sample:
+        report = await audit(*await replay_across_logs(recorded, [len(recorded.steps), 0]), ignore_progress)
         assert report.passed, (recorded.source, report)
         assert (report.before_checkpoint, report.commands) == (len(recorded.steps), 0)
 
@@ -62,7 +72,7 @@ def recorded():
 
 async def test_the_replay_continues_from_the_checkpoint(recorded):
     """Three logs with 20, 0 and 20 commands were lost, and the current one has 20."""
-    report = await audit(*await replay_across_logs(recorded, [20, 0, 20, 20]), lambda *_: None)
+    report = await audit(*await replay_across_logs(recorded, [20, 0, 20, 20]), ignore_progress)
     assert (report.passed, report.before_checkpoint, report.commands) == (True, 40, 20), report
 
 
@@ -85,4 +95,4 @@ async def test_damage_before_the_checkpoint_fails_the_audit(recorded, damage):
     """The checkpoint is verified, not copied."""
     log, ledger = await replay_across_logs(recorded, [60, 0])
     damage(ledger._tables, ledger._tables.partitions[recorded.partition])
-    assert not (await audit(log, ledger, lambda *_: None)).passed
+    assert not (await audit(log, ledger, ignore_progress)).passed

@@ -41,11 +41,12 @@ def test_a_quiet_sale_has_no_bottleneck_and_needs_no_change():
     ],
 )
 def test_a_bottleneck_comes_with_its_remedy(setup, bottleneck, change):
-    """The stated effect of a suggestion must equal the prediction with that change applied."""
+    """At most three changes are suggested, and one of them addresses the bottleneck."""
     prediction = predict(RUSH, CALIBRATION, setup)
     assert prediction.bottleneck is bottleneck
     assert change in [change.kind for change in prediction.changes]
     assert len(prediction.changes) <= 3
+    # The stated effect of doubling the cores to four equals the prediction for such a server.
     (cores,) = [change for change in predict(RUSH, CALIBRATION).changes if change.kind is ChangeKind.CORES]
     assert cores.after_s == predict(RUSH, CALIBRATION, with_cores(SETUP, 4)).all_answered_s.likely
 
@@ -59,6 +60,7 @@ def test_another_machine_is_extrapolated_and_has_a_wider_range():
     )
     assert (here.is_extrapolated, larger.is_extrapolated) == (False, True)
     widths = [(time.high - time.low) / time.likely for time in (here.all_answered_s, larger.all_answered_s)]
+    # A range spans the fastest to the slowest assumed speed. Extrapolation adds 0.05 at each end.
     assert widths == pytest.approx([MAX_SLOWDOWN - MIN_SLOWDOWN, MAX_SLOWDOWN - MIN_SLOWDOWN + 0.1], abs=0.03)
 
 
@@ -102,10 +104,13 @@ def test_the_mail_budget_counts_for_the_verdict(budget, verdict):
 
 @pytest.mark.parametrize(("stored", "expected"), [(10, 40), (3, 3)])
 def test_payment_rate_follows_the_settings_unless_a_custom_rate_is_stored(stored, expected):
-    """Release 0.8.0 stored its default of 10."""
-    assert (
-        replace(SETUP, payments_per_s=stored).with_provider(20).with_provider(40).payments_per_s == expected
-    )
+    """The payment provider's configured limit changes twice.
+
+    A stored rate of 10 is only the default, which release 0.8.0 saved. A rate of 3 is the operator's choice.
+    """
+    setup = replace(SETUP, payments_per_s=stored)
+    setup = setup.with_provider(buyers_per_s=20).with_provider(buyers_per_s=40)
+    assert setup.payments_per_s == expected
 
 
 def test_a_low_mail_limit_is_pointed_out():

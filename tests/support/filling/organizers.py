@@ -48,6 +48,7 @@ async def create_organizers(platform: RemotePlatform) -> list[str]:
     await platform.api("acme", "PATCH", "/v1/legal-texts", terms, idempotency_key=new_idempotency_key())
     await platform.api("beta", "PUT", "/v1/branding", {"name": "Beta GmbH", "colour": "#883355"})
     await owner.open("/console/events/new")
+    # Save two event drafts: one with the form's button for finishing later, and one through the API.
     fields = {"title": "Begun, not created", "venue": "Somewhere", "later": "1"}
     await send(owner, fields, "/console/drafts")
     draft = {"title": "By a program", "fields": {"title": "By a program"}}
@@ -89,9 +90,9 @@ async def _passkey(browser: Browser, url: str) -> None:
     auth_data = (
         rp_id_hash
         + flags
-        + struct.pack(">I", 1)
-        + bytes(16)
-        + struct.pack(">H", 16)
+        + struct.pack(">I", 1)  # signature counter
+        + bytes(16)  # authenticator model (AAGUID): unknown
+        + struct.pack(">H", len(credential))
         + credential
         + public_key
     )
@@ -153,7 +154,7 @@ async def _webhooks(platform: RemotePlatform) -> list[str]:
     ids = [
         (await platform.api("acme", "POST", "/v1/endpoints", body))["endpoint"]["id"] for body in endpoints
     ]
-    await platform.api("acme", "POST", f"/v1/endpoints/{ids[0]}/secrets", {"overlap_s": 2_592_000})
+    await platform.api("acme", "POST", f"/v1/endpoints/{ids[0]}/secrets", {"overlap_s": 30 * 24 * 3600})
     await platform.api("acme", "POST", f"/v1/endpoints/{ids[0]}/ping")
     return ids
 

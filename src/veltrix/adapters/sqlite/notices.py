@@ -5,8 +5,7 @@ webhook to deliver, and a job creates notices for everybody registered for an ev
 sequence number of the last fact processed in each partition. A held notice may have been sent before a
 restore, so it waits to be released.
 
-In the SQL, `place` is a row id, and incrementing `fence` invalidates a delivery attempt in progress. The
-table `listed` holds the id of the last notice that was added to the index table `recipients`.
+In the SQL, `place` is a row id, and incrementing `fence` invalidates a delivery attempt in progress.
 """
 
 from __future__ import annotations
@@ -49,10 +48,13 @@ from veltrix.ports.notification.notices import (
 from veltrix.ports.system import Clock
 
 _ADD: Final = f"INSERT INTO notices ({NOTICE_COLUMNS}, due_ms, planned_ms)"
+# The SELECT list of a bulk insert. SQLite names the columns of a VALUES clause column1, column2 and so on.
+# Binding None is slow, so two nullable columns are bound as the number `NONE`, and converted back here.
 _ADD_VALUES: Final = ", ".join(
-    f"nullif(column{place}, {NONE})" if column in ("expires_ms", "ordered") else f"column{place}"
-    for place, column in enumerate([*NOTICE_COLUMNS.split(", "), "due_ms", "planned_ms"], 1)
+    f"nullif(column{number}, {NONE})" if column in ("expires_ms", "ordered") else f"column{number}"
+    for number, column in enumerate([*NOTICE_COLUMNS.split(", "), "due_ms", "planned_ms"], 1)
 )
+# A held notice is stored with the status 'unknown' and no due time.
 _ADD_HELD: Final = f"""
 INSERT INTO notices ({NOTICE_COLUMNS}, status, detail, planned_ms)
 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 'unknown', ?, ?) ON CONFLICT DO NOTHING
@@ -61,12 +63,15 @@ _HOLD: Final = """
 UPDATE notices SET status = 'unknown', due_ms = NULL, detail = ?, fence = fence + 1
 WHERE partition = ? AND seq <= ? AND status = ? AND NOT (status = 'unknown' AND due_ms IS NULL)
 """
+# Counts all held notices, and those among them that must be delivered in order.
 _COUNT_HELD: Final = f"SELECT count(*), count(ordered) FROM notices WHERE {IS_HELD}"
 _SEND_HELD: Final = (
     f"UPDATE notices SET {SET_RELEASED_STATUS}, due_ms = created_ms, fence = fence + 1 WHERE {IS_HELD}"
 )
 _DROP_HELD: Final = f"UPDATE notices SET status = 'suppressed', fence = fence + 1 WHERE {IS_HELD}"
 _IGNORE_DUPLICATES: Final = "ON CONFLICT DO NOTHING"
+# The table `recipients` indexes notices by person, and is updated only before a person's data is erased. The
+# table `listed` holds the row id of the last indexed notice.
 _LAST_INDEXED: Final = "coalesce((SELECT place FROM listed), 0)"
 _UNINDEXED_RANGE: Final = f"SELECT {_LAST_INDEXED}, coalesce(max(place), 0) FROM notices"
 _INDEX_RECIPIENTS: Final = (
@@ -119,19 +124,24 @@ class SqliteNotices(SqliteDeliveries):
     async def record(
         self, partition: int, after_seq: int, upto_seq: int, planned: PlannedNotices
     ) -> list[str]:
+        """Store the notices and jobs planned for a range of facts, and move the inbox past those facts.
+
+        If the facts erase people's data, stop their unsent notices, and return the ids of all their notices.
+        """
         deltas: StatusDeltas = Counter()
-        erased: list[str] = []
+        erased_notice_ids: list[str] = []
         if planned.erased:
             await self._index_recipients()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
             _advance_inbox(connection, partition, after_seq, upto_seq)
+            # Inserts are normally deferred until the commit, but an erasure must see the new notices too.
             self._insert_notices(planned.notices, deltas, at_once=bool(planned.erased))
             connection.executemany(_ADD_JOB, map(_job_row, planned.jobs))
             for event, person in planned.erased:
-                erased += _suppress(connection, event, person, deltas)
+                erased_notice_ids += _suppress(connection, event, person, deltas)
         self._restore_counts(counts, deltas)
-        return erased
+        return erased_notice_ids
 
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None

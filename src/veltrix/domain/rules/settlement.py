@@ -32,14 +32,17 @@ from veltrix.domain.waitlist_promotion import can_seat, has_room, must_queue, ta
 
 
 class Settlement(NamedTuple):
-    """The kind and the reason of the fact that a payment leads to."""
+    """How the effect of a payment is recorded: the kind of fact (state change), and its reason."""
 
     kind: FactKind
     reason: str | None = None
 
 
 def settle_payment(context: Context, after: Registration, amount_minor: int, person: str) -> Settlement:
-    """Give `after` the seats that its balance pays for. The balance already includes `amount_minor`."""
+    """Give `after` the seats that its balance pays for. The balance already includes `amount_minor`.
+
+    `person` is the hashed e-mail address of the contact for whom the payment was recorded.
+    """
     settlement = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED)
     free = context.event_state.free_seats()
     if is_paid_hold(after):
@@ -49,6 +52,7 @@ def settle_payment(context: Context, after: Registration, amount_minor: int, per
         _reinstate(context, after)
         take_seats(free, context.event_state.need_of(after.ticket_kinds()))
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
+    # Only incoming money can restore expired add-ons, which then take free seats.
     grant_paid_addons(context, after, free if amount_minor > 0 else None)
     return settlement
 
@@ -88,6 +92,7 @@ def waive_shortfall(after: Registration) -> None:
     """
     if after.status not in SEATED and after.status is not RegistrationStatus.EXPIRED:
         return
+    # Sum up, by ticket number, the money that is booked as paying for that ticket.
     paid = Counter[int]()
     for funds in () if after.account is UNSET else after.account.funds:
         if funds.pot is Pot.PRICE:
@@ -107,11 +112,16 @@ def waive_shortfall(after: Registration) -> None:
 
 
 def can_reinstate(context: Context, registration: Registration, person: str, paid_minor: int) -> bool:
-    """Whether an expired registration gets its tickets back if `paid_minor` is paid in all."""
-    # `readmit` checks and reprices the tickets in place, so it is given a copy.
+    """Whether an expired registration gets its tickets back if `paid_minor` is paid in all.
+
+    `person`, the hash of an e-mail address, must still be the registration's contact.
+    """
     event = context.event
+    # `readmit` reprices the tickets in place, so it is given a copy. It returns a refusal or None.
     candidate = registration.following(context.now_ms)
     candidate.status = RegistrationStatus.CONFIRMED
+    # The payment must cover the new prices. Older versions of the business rules, which lack this fix and
+    # must replay unchanged, compare it with the original prices.
     priced = candidate if context.has(Fix.UNIFORM_SALE_CHECKS) else registration
     return (
         registration.status is RegistrationStatus.EXPIRED
@@ -128,8 +138,9 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
 def _reinstate(context: Context, after: Registration) -> None:
     """Confirm the tickets of an expired registration, without fees. Its add-ons need free seats again."""
     if after.account is not UNSET:
-        # Make other payers' money, whose refund is still undecided, available again. Money that is not for an
-        # active ticket gets ticket number 0.
+        # A previous holder may have paid for tickets before transferring them. If the organizer has not yet
+        # decided whether to refund that money, book it as newly arrived (`UNASSIGNED`), so that it can pay
+        # for the tickets again. Ticket number 0 means no particular ticket.
         books = Bookkeeper(after.account)
         tickets = {ticket.number for ticket in after.tickets()}
         for part in after.account.undecided_of_previous_holders(

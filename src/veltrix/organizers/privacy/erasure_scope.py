@@ -1,7 +1,9 @@
 """Finds the events that an erasure covers: the requested event, and the others that the person's orders
 extend to through multi-date bookings, rebookings and passes.
 
-A `SubjectEventData` is the person's data in one event.
+An erasure deletes one person's data on request (GDPR). The person's data in one event is called a presence
+(`SubjectEventData`). Each event identifies people by its own hash of their e-mail address, in the field
+`person`. A guest registration is somebody else's registration in which the person has a ticket.
 """
 
 from __future__ import annotations
@@ -86,6 +88,7 @@ class ErasureScopeFinder:
         readable_events = list[CachedEvent]()
         inaccessible_count = 0
         for presence in others:
+            # Erasing destroys the encryption keys in the vault, so data is readable while a key remains.
             is_readable = bool(presence.guest_registrations or await self._vault.keys(presence.all_keys))
             if not api_key.can_access_event(presence.cached_event.event.id):
                 inaccessible_count += is_readable
@@ -112,6 +115,7 @@ class ErasureScopeFinder:
         presences = {event: requested}
         queue = list(_purchases(requested))
         visited = set[tuple[str, str]]()
+        # A breadth-first search: each newly found event adds its purchases to the queue.
         for buyer in queue:
             if (buyer.registration.id, buyer.order) in visited:
                 continue

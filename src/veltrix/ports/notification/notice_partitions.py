@@ -1,8 +1,14 @@
 """Encodes the origin of a notice (one mail or webhook to one recipient) in its partition number.
 
-A notice about a fact (a committed state change) uses the fact's log partition or a `change_partition`. All
-other notices use negative numbers. The numbers are stored and are part of notice ids, so they must never
-change.
+A notice names its cause by a partition and a sequence number (`Notice.seq`). Usually the cause is a fact: a
+state change, numbered within one partition (shard) of the command log. A recipient gets only one notice for
+each such pair, so further notices need artificial partitions. For a fact in partition 3, these are:
+
+- 10003, 20003 and so on for webhooks about changes derived from the fact, such as an issued invoice;
+- -19 for a later mail, such as a payment reminder.
+
+The other cause is an admin action, a numbered task for the notification service; it uses -1 to -3. All these
+numbers are stored and are part of notice ids, so they must never change.
 """
 
 from __future__ import annotations
@@ -12,7 +18,7 @@ from typing import Final
 ACTION_PARTITION: Final = -1
 """Notices caused by an admin action: pings, webhooks about records, and direct mails.
 
-`seq` is the action's.
+`Notice.seq` is the number of the action.
 """
 
 TICKETS_PARTITION: Final = -2
@@ -21,7 +27,7 @@ TICKETS_PARTITION: Final = -2
 MESSAGE_PARTITION: Final = -3
 """Notices of an organizer's message.
 
-`seq` is the number of the action that started the message, so nobody gets it twice.
+`Notice.seq` is the number of the action that started the message, so nobody gets it twice.
 """
 
 FOLLOW_UP_PARTITION_BASE: Final = -16
@@ -32,8 +38,10 @@ _CHANGE_STEP: Final = 10_000
 
 
 def change_partition(fact_partition: int, position: int) -> int:
-    """Return the partition of a webhook about one of a fact's changes, which count from 1. 0 is the fact
-    itself."""
+    """Return the partition of a webhook about a change derived from a fact.
+
+    `position` is 1 for the first derived change, and 0 for the fact itself.
+    """
     return fact_partition + position * _CHANGE_STEP
 
 

@@ -1,5 +1,7 @@
 """Copies a corrected e-mail address to the buyer's related registrations (`related.py`), and mails new links.
 
+A buyer who books several dates of a series has one registration for each, and corrects a typo only once.
+
 A correction is a `Transfer` command. The copying runs as a background job that is saved before the correction
 is submitted, so that a crash cannot lose it. The job stores only the command's id, and reads both addresses
 from the encrypted personal data (`box`) of the command's result. The link of a registration that is not yet
@@ -120,6 +122,8 @@ class EmailSync:
     ) -> AsyncIterator[None]:
         """Wrap the submission of a command. If it corrects an address, propagate the correction, and wait a
         few seconds for that. `key` is None if the holder makes the request."""
+        # Even without related registrations, the job may have to mail the new link: if the correction also
+        # applies to inactive registrations (`follows`), or is for a former holder's `order`.
         if not isinstance(command, Transfer) or not (
             command.follows or command.order or await self.has_related(registration)
         ):
@@ -146,13 +150,16 @@ class EmailSync:
         progress = context.progress
         if progress.polls + 1 >= _POLLS_MAX:
             await self._require_all_decided(context.event)
-        # Make sure that the following read is not stale. It returns a (decision, fact) pair.
+        # Make sure that the following read is not stale.
         await self._queries.sync_reads()
         decided = await self._queries.decision(context.params.command)
         if decided is None:
             progress.polls += 1
             return self._clock.now_ms() + _POLL_MS if progress.polls < _POLLS_MAX else None
-        corrected = None if decided[1] is None else await corrected_buyer(self._queries, decided[1].fact)
+        _, result = decided
+        corrected = None if result is None else await corrected_buyer(self._queries, result.fact)
+        # `corrected` is the buyer before and after the correction, or None if no address was corrected.
+        # `_propagate` returns False if the address has changed again, and the step is then repeated.
         return None if corrected is None or await self._propagate(context, *corrected) else 0
 
     async def _require_all_decided(self, event: str) -> None:

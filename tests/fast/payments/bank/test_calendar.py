@@ -49,7 +49,13 @@ async def test_a_transfer_is_offered_while_it_can_arrive(hours, settings, is_off
 
 
 @pytest.mark.parametrize(
-    ("days", "due", "ends"), [(5, "03-08T10:00", "03-09T09:00"), (40, "03-14T10:0", "03-21T10:0")]
+    ("days", "due", "ends"),
+    [
+        # The event starts on 9 March at 10:00. Payment is due a day before, and grace ends an hour before.
+        (5, "03-08T10:00", "03-09T09:00"),
+        # The full 10 + 7 days apply. They count from the order, so the minute's last digit is left open.
+        (40, "03-14T10:0", "03-21T10:0"),
+    ],
 )
 @in_simulated_time
 async def test_the_grace_period_ends_after_a_week_or_before_the_start(days, due, ends):
@@ -60,7 +66,8 @@ async def test_the_grace_period_ends_after_a_week_or_before_the_start(days, due,
         )
         assert due in order["hold_deadline"]
         notices = await notices_of(shop.platform)
-        await advance_to_task_review(min(days - 1, 10) * DAY_MINUTES + 10)
+        days_to_pay = min(days - 1, 10)
+        await advance_to_task_review(minutes=days_to_pay * DAY_MINUTES + 10)  # just past the deadline
         overdue = await _reload_order(shop, order)
         assert overdue["overdue_since"] == order["hold_deadline"] and ends in overdue["hold_deadline"]
         assert await notices_of(shop.platform) == notices

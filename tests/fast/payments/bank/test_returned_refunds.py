@@ -31,6 +31,7 @@ async def send_refund(platform):
 
 
 async def mark_returned(platform, file):
+    """Report, as the organizer, that the bank returned the first transfer of the refund file."""
     assert (await platform.organizer.post(f"{file}/returned", json={"transfer": 1})).is_success
 
 
@@ -52,7 +53,8 @@ async def test_a_returned_refund_is_owed_once(marked, has_reference):
         refund_client, ada, file = await send_refund(platform)
         importer = StatementImporter(platform)
         member = await sign_in()
-        row = credit(ada, "") if has_reference else credit()
+        # The credit is recognized either by the payment reference alone, or by the IBAN alone.
+        row = credit(ada, iban="") if has_reference else credit()
         if marked == "before":
             await mark_returned(platform, file)
         assert [await importer.results(row) for _ in range(2)] == [["returned_refund"]] * 2
@@ -78,7 +80,7 @@ async def test_each_credit_returns_its_own_refund():
         await enter_account(platform, ada, OTHER_IBAN)
         await send_file(refund_client)
         for day, due_minor in (("2031-02-03", 0), ("2031-02-20", -2500)):
-            assert await importer.results(credit(ada, "", day)) == ["returned_refund"]
+            assert await importer.results(credit(ada, iban="", day=day)) == ["returned_refund"]
             assert (await importer.answer(*await importer.questions())).is_success
             assert await refund_client.amount_due(ada) == due_minor
 
@@ -108,7 +110,7 @@ async def test_the_account_of_a_returned_refund_must_be_entered_anew():
             assert 'name="iban"' in page
             assert "DE89 … 3000" not in page
             await enter_account(platform, ada, IBAN)
-            await mark_returned(platform, file)
+            await mark_returned(platform, file)  # repeating this must not discard the account just entered
             assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
             file = await send_file(refund_client)
 

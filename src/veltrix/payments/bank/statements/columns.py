@@ -39,6 +39,7 @@ _HEADINGS: Final = {
 _FIELD_BY_HEADING: Final = {name: field for field, names in _HEADINGS.items() for name in names}
 _AMOUNT_FIELDS: Final = frozenset({StatementField.AMOUNT, StatementField.CREDIT})
 # Headings that are not in the list are understood by a word in them, such as `Transaction amount`.
+# The excluded words are reliable only as a whole heading: `Value` is an amount, but `Value date` is not.
 _KEYWORDS: Final = {
     field: _HEADINGS[field] - {"value", "total", "valor", "vs", "label"}
     for field in (StatementField.AMOUNT, StatementField.TEXT)
@@ -92,7 +93,9 @@ def read_heading(text: str, default_currency: str) -> StatementColumn:
     words = text.replace("*", "").replace("_", " ").split()
     currencies = [_currency(word.strip("()[].:,"), default_currency) for word in words]
     label_words = [word for word, currency in zip(words, currencies, strict=True) if not currency]
-    while len(label_words) not in (0, 1, len(words)) and fold_name(label_words[-1]) in _FILLER_WORDS:
+    # If a currency was removed, also remove the filler words left at the end ("Betrag in"), but keep one
+    # word.
+    while 1 < len(label_words) < len(words) and fold_name(label_words[-1]) in _FILLER_WORDS:
         label_words.pop()
     label = " ".join(label_words)
     name = _normalize(label)
