@@ -1,8 +1,9 @@
-"""Computes the visits, validity and refunds of passes, which are tickets for several visits to a series.
+"""Computes the visits, validity and refunds of passes, such as a ticket for ten classes of a weekly series.
 
-A pass is bought at a separate event of the series, and its registration counts the used visits in the stored
-field `card`. Each visit is another registration, at the visited occurrence (see `PassVisit`). A withdrawal is
-the buyer's statutory right to cancel the purchase.
+A pass is bought at a separate event of the series. Each visit is another registration, at the visited
+occurrence (see `PassVisit`). A withdrawal is the buyer's statutory right to cancel the purchase.
+
+Stored fields call a pass `card`: a ticket type's `card` has the terms, and a registration's has the usage.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ _MONTHS_PER_YEAR: Final = 12
 
 
 def _terms_of(spec: EventSpec, ticket: Ticket) -> PassTerms | None:
+    """Return the number of visits and months that a ticket grants, or None if it is not a pass."""
     ticket_type = spec.ticket_type(ticket.category)
     return None if ticket_type is None or ticket.addon is not UNSET else ticket_type.card
 
@@ -50,7 +52,7 @@ def pass_state(registration: Registration) -> Pass:
 
 
 def total_visits(spec: EventSpec, registration: Registration) -> int:
-    """The total number of visits of a registration's passes."""
+    """Return the visits bought, plus the organizer's adjustment (`more`), which may be negative."""
     return max(
         0, sum(terms.visits for terms in pass_terms_of(spec, registration)) + pass_state(registration).more
     )
@@ -61,11 +63,12 @@ def visits_left(spec: EventSpec, registration: Registration) -> int:
 
 
 def pass_ids(registration: Registration) -> tuple[str, ...]:
-    """Return the registration ids by which used visits may refer to this registration's passes."""
+    """Return the id of this registration, and of former holders' registrations that booked its visits."""
     return registration.id, *(pass_state(registration).booked_with or ())
 
 
 def _bought_ms(registration: Registration) -> int:
+    """Return when the pass was bought. Only a transferred pass stores that time itself."""
     return pass_state(registration).bought_ms or registration.decided_ms
 
 
@@ -74,6 +77,7 @@ def split_passes(spec: EventSpec, remaining: Registration, received: Registratio
 
     The transferred pass keeps its purchase time and validity. Used visits and the organizer's adjustment
     (`Pass.more`) are counted against the remaining passes first; only the excess moves to `received`.
+    For example, of 12 visits used with two ten-visit passes, 10 stay and 2 move.
     """
     if not pass_terms_of(spec, received):
         return
@@ -85,11 +89,11 @@ def split_passes(spec: EventSpec, remaining: Registration, received: Registratio
     staying_uses = state.uses[: remaining_visits + staying_adjustment]
     moving_uses = state.uses[remaining_visits + staying_adjustment :]
     received.card = Pass(
-        moving_uses,
-        state.more - staying_adjustment,
-        state.until_ms,
-        _bought_ms(remaining),
-        pass_ids(remaining)[: limits.FORMER_HOLDERS_MAX] if moving_uses else UNSET,
+        uses=moving_uses,
+        more=state.more - staying_adjustment,
+        until_ms=state.until_ms,
+        bought_ms=_bought_ms(remaining),
+        booked_with=pass_ids(remaining)[: limits.FORMER_HOLDERS_MAX] if moving_uses else UNSET,
     )
     if remaining.card is not UNSET:
         remaining.card = replace(state, uses=staying_uses, more=staying_adjustment)
@@ -117,10 +121,10 @@ def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]
     of a pass."""
     if not pass_terms_of(spec, registration):
         # With prorated prices, the buyer pays only for the days that remained at the purchase.
-        coming = spec.coming_days(bought_ms(registration)) if spec.prorated else ()
-        return (coming[0] if coming else spec).starts_local, spec.ends_local
-    days = (_bought_ms(registration), valid_until_ms(spec, registration) - 1)
-    first, last = (_local_date(at_ms, spec.time_zone).isoformat() for at_ms in days)
+        remaining_days = spec.coming_days(bought_ms(registration)) if spec.prorated else ()
+        return (remaining_days[0] if remaining_days else spec).starts_local, spec.ends_local
+    first_and_last_ms = (_bought_ms(registration), valid_until_ms(spec, registration) - 1)
+    first, last = (_local_date(at_ms, spec.time_zone).isoformat() for at_ms in first_and_last_ms)
     return first, last
 
 

@@ -3,7 +3,7 @@
 The timeline merges facts (committed state changes), audit log entries, mails and notes. The database has no
 index of facts by registration, so facts are found through the holder's commands and through the notices
 (mails and webhooks) that refer to them. The audit log names the organizer who sent a command; other actors
-are read from the command log. In fields, `seat` is a ticket number and `category` a ticket type.
+are read from the command log.
 """
 
 from __future__ import annotations
@@ -76,6 +76,7 @@ from veltrix.registrations.access import RegistrationAccess
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.operations import ORGANIZER, REGISTRATION_READ_ERRORS, Operation
 
+# The kinds of history entries that do not come from facts.
 MAIL: Final = "mail"
 NOTE: Final = "note.changed"
 REQUEST: Final = "request"
@@ -88,8 +89,10 @@ _AUTOMATIC_FACTS: Final = frozenset(
         FactKind.ADDON_EXPIRED,
     }
 )
+"""Facts that are attributed to the system: promotions from the waitlist, and expiries."""
 _PAYMENT_FACTS: Final = frozenset({FactKind.REGISTRATION_PAYMENT_RECORDED, FactKind.REGISTRATION_CONFIRMED})
 _SCAN_FACTS: Final = {CHECK_IN: FactKind.SEAT_CHECKED_IN, UNDO_CHECK_IN: FactKind.SEAT_CHECK_IN_UNDONE}
+"""The kind of entry to show for each check-in operation in the audit log."""
 _FACTS_WITH_TICKET_TYPE: Final = frozenset(
     {FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_SEAT_CANCELLED}
 )
@@ -121,12 +124,14 @@ _MONEY_REASONS: Final[dict[str | None, str]] = {
     REFUND_OWED: REFUND_DECIDED,
     DAY_REFUND: REFUND_DECIDED,
 }
+"""Maps the reason of a fact about money to the coarser `reason` that the history shows."""
 _ENTRY_REASONS: Final[dict[EntryKind, str | UnsetType]] = {
     EntryKind.PAYMENT: UNSET,
     EntryKind.REFUND: REFUND,
     EntryKind.REFUND_FAILED: REFUND_FAILED,
     EntryKind.REVERSAL: PAYMENT_REVERSED,
 }
+"""The `reason` to show for each kind of accounting journal entry, in order of precedence."""
 _EXTERNAL_POTS: Final = (Pot.OUTSIDE, Pot.TRANSIT)
 """The accounting journal's accounts ("pots") for money that is outside the registration."""
 _HOLDERS_MAX: Final = 10
@@ -155,16 +160,17 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     kind: str
     by: str | None
     name: str | None = None
-    seat: int | UnsetType = UNSET
-    category: str | UnsetType = UNSET
+    seat: int | UnsetType = UNSET  # the ticket's number
+    category: str | UnsetType = UNSET  # the key of the ticket type
     amount_minor: int | UnsetType = UNSET
     currency: str | UnsetType = UNSET
     reason: str | UnsetType = UNSET
-    operation: str | UnsetType = UNSET
+    operation: str | UnsetType = UNSET  # for the kind `request`: the API operation that was called
     note: str | UnsetType = UNSET
     tags: list[str] | UnsetType = UNSET
     notice: str | UnsetType = UNSET
     status: str | UnsetType = UNSET
+    # For the kind `other_refund_account`: the IBAN entered for refunds, and the different IBANs that paid.
     iban: str | UnsetType = UNSET
     paid_from: list[str] | UnsetType = UNSET
 
@@ -331,6 +337,7 @@ def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
     if reason in (MONEY_KEPT, REFUND_DECIDED):
         pot = Pot.FEE if reason == MONEY_KEPT else Pot.OWED
         return sum(entry.amount_minor for entry in fact.entries if entry.to_pot is pot)
+    # The factor is 1 for incoming money, -1 for outgoing money, and 0 otherwise.
     return sum(
         entry.amount_minor * ((entry.from_pot in _EXTERNAL_POTS) - (entry.to_pot in _EXTERNAL_POTS))
         for entry in fact.entries

@@ -1,4 +1,8 @@
-"""The API bodies of time slots (bookable times within an event, such as appointments)."""
+"""The API bodies of time slots (bookable times within an event, such as appointments).
+
+An item of the event's programme can have a row of consecutive slots, such as six consultations of ten
+minutes.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ class SlotOut(msgspec.Struct):
     """A time slot. `item` is the key in its programme item's `slots`."""
 
     key: str
-    item: str
+    item: str  # the key of the row of slots that this slot belongs to
     start_time: str
     end_time: str
     capacity: int
@@ -40,12 +44,12 @@ class SlotBooking(msgspec.Struct):
 
     slot: str
     registration: str
-    seat: int
-    name: str | None
+    seat: int  # the number of the ticket or add-on
+    name: str | None  # the attendee's name
     waiting: bool
     checked_in: bool
-    overlaps: list[str]
-    refund_minor: int
+    overlaps: list[str]  # the keys of other booked slots that overlap this one
+    refund_minor: int  # the amount paid for the booking, in minor units such as cents
 
 
 class SlotBookingPage(msgspec.Struct):
@@ -66,14 +70,14 @@ def slots_out(view: EventView) -> SlotList:
     return SlotList(
         [
             SlotOut(
-                slot.key,
-                slot.row.key,
-                format_local(slot.starts_ms),
-                format_local(slot.ends_ms),
-                slot.capacity,
-                view.slots_taken.get(slot.key, 0),
-                view.free_in(slot),
-                slot.is_closed,
+                key=slot.key,
+                item=slot.row.key,
+                start_time=format_local(slot.starts_ms),
+                end_time=format_local(slot.ends_ms),
+                capacity=slot.capacity,
+                taken=view.slots_taken.get(slot.key, 0),
+                free=view.free_in(slot),
+                cancelled=slot.is_closed,
             )
             for slot in event_slots(view.event.spec)
         ]

@@ -1,7 +1,8 @@
 """API operations that preview and start an update of many occurrences ("dates" in the API) of a series.
 
-An update changes or cancels one occurrence and all later occurrences, or opens all drafts. The background job
-that carries it out is in `updates`.
+For example, an organizer changes the venue of one evening of a weekly class, and then copies that change to
+all later evenings. An update can also cancel an occurrence and all later ones, or open all drafts for
+registration, after which newly generated occurrences open too. A background job in `updates` does the work.
 """
 
 from __future__ import annotations
@@ -57,8 +58,8 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     With `merge`, all individually edited dates are included, unless they differ in a changed field.
     """
 
-    event: _Id
-    what: What = What.CHANGE
+    event: _Id  # the occurrence from which the update starts
+    what: What = What.CHANGE  # the action: `change`, `cancel` or `open`
     also: Annotated[list[_Id], Meta(max_length=limits.SERIES_DATES_MAX)] = []
     refund: bool = False
     patch: dict[str, Any] | None = None
@@ -113,17 +114,22 @@ class SeriesUpdateOperations:
             key.organizer, series_id, query["event"], action
         )
         series = (await self._store.find(key.organizer, series_id)).value
+        # The preview does not flag occurrences that have dropped out of the schedule (`extra`).
         occurrences = [
             (item.manually_edited, occurrence_out(series, item.occurrence, item.view, now_ms, extra=False))
             for item in affected
         ]
         cancels = action is What.CANCEL
         return LaterDates(
-            list(old_values),
-            old_values,
-            [occurrence for manually_edited, occurrence in occurrences if cancels or not manually_edited],
-            [occurrence for manually_edited, occurrence in occurrences if manually_edited and not cancels],
-            cancels or bool(NOTIFIED_FIELDS & set(old_values)),
+            fields=list(old_values),
+            before=old_values,
+            dates=[
+                occurrence for manually_edited, occurrence in occurrences if cancels or not manually_edited
+            ],
+            by_hand=[
+                occurrence for manually_edited, occurrence in occurrences if manually_edited and not cancels
+            ],
+            mails=cancels or bool(NOTIFIED_FIELDS & set(old_values)),
         )
 
     @Operation(

@@ -1,7 +1,14 @@
 """Parses a hall's seating plan from a spreadsheet.
 
 The sheet is either a list, with a line for each seat, range or row, or a drawing, whose cells are arranged
-like the seats. Here a "line" is a row of the sheet, and a "row" is a row of seats.
+like the seats. Here a "line" is a row of the sheet, and a "row" is a row of seats. A list and a drawing:
+
+    Section  Row  Seat        Stalls
+    Stalls   A    1-4         A       1  2  3  4
+             B    1-3         B       1  2  3
+
+Each column of a list holds a field: `section`, `row` (or `table`, for seats around tables), `seat` (a number
+or range), `last` (the end of a range), `count` (of seats), `area` (the price area), `x` or `y`.
 
 Each cell becomes part of the hall or is reported as unused. An ambiguous sheet is rejected, so that the
 organizer maps its columns by hand.
@@ -28,6 +35,7 @@ from veltrix.spreadsheets.seat_order import AISLE, FileSeat, are_numbered_as_nei
 from veltrix.spreadsheets.seat_words import TOTAL, WHEELCHAIR, fields_of, row_name, split_label, table_name
 
 _ZERO_DECIMALS: Final = re.compile(r"(?<=\d)[.,]00?$")
+"""Matches the ending of a whole number that was exported as "12.0" or "12,00"."""
 _AMBIGUOUS_COLUMNS: Final = ReaderFault("", "plan_columns")
 
 _Entries = dict[int, dict[str, str]]
@@ -35,12 +43,15 @@ _Entries = dict[int, dict[str, str]]
 
 
 class FileRow(NamedTuple):
+    """A row of seats, as read from the file."""
+
     section: str
     name: str
     seats: list[FileSeat]
 
 
 def heading_score(cells: list[str]) -> int:
+    """Count the cells that are known column headings. The line with the most is taken as the heading."""
     return sum(map(bool, fields_of(cells[: limits.SPREADSHEET_COLUMNS_MAX])))
 
 
@@ -60,6 +71,7 @@ class SeatSheet:
         }
         self.columns: list[SeenColumn] = []
         self.unused: dict[str, str] = {}
+        # The first spelling of each value in a field, so that "Stalls" and "stalls." are one section.
         self._spellings: dict[tuple[str, str], str] = {}
 
     def read(self, column_fields: dict[str, str]) -> list[FileRow]:
@@ -72,7 +84,7 @@ class SeatSheet:
         heading_line, heading = self._heading()
         body = [cells for number, cells in self._lines.items() if number > heading_line]
         width = min(max(map(len, self._lines.values())), limits.SPREADSHEET_COLUMNS_MAX)
-        fields = fields_of([*heading, *[""] * width][:width])
+        fields = fields_of([*heading, *[""] * width][:width])  # the heading, padded or cut to `width`
         if column_fields:
             fields = [column_fields.get(column_letters(index), "") for index in range(width)]
         columns = (describe_column(heading, body, index, field or None) for index, field in enumerate(fields))
@@ -89,11 +101,14 @@ class SeatSheet:
         return _parse_list(entries)
 
     def _heading(self) -> tuple[int, list[str]]:
-        """Return the line number and cells of the heading, or `(0, [])` if the best candidate contains
-        numbers.
+        """Return the heading's line number and cells, or `(0, [])` if the sheet has no heading.
+
+        On equal scores, a line with several cells beats a title. If the winner contains a number, it is data.
         """
-        top = list(self._lines.items())[: limits.SPREADSHEET_HEADER_ROWS_MAX]
-        number, cells = max(top, key=lambda line: (heading_score(line[1]), _count_filled(line[1]) > 1))
+        first_lines = list(self._lines.items())[: limits.SPREADSHEET_HEADER_ROWS_MAX]
+        number, cells = max(
+            first_lines, key=lambda line: (heading_score(line[1]), _count_filled(line[1]) > 1)
+        )
         return (0, []) if any(map(whole_number, cells)) else (number, cells)
 
     def _mark_unused(self, number: int, used: range = range(0)) -> None:
@@ -107,34 +122,40 @@ class SeatSheet:
         entries: _Entries = {}
         section = row = ""
         has_merged_rows = False
-        last_number = max(self._lines)
-        for number, cells in self._lines.items():
+        last_line_number = max(self._lines)
+        for line_number, cells in self._lines.items():
             entry: dict[str, str] = defaultdict(str)
             for field, cell in zip(fields, cells, strict=False):
                 first_spelling = self._spellings.setdefault((field, cell.casefold().rstrip(".")), cell)
+                # A field with several columns is joined, as in "Balcony" and "left".
                 entry[field] = f"{entry[field]} {first_spelling}".strip()
-            named_row = table_name(row_name(entry["table"])) if entry["table"] else row_name(entry["row"])
-            # A last line without a row name is probably an unlabelled total.
-            is_bare_total = (
-                number == last_number and len(entries) > 1 and row and not (named_row or has_merged_rows)
+            row_on_this_line = (
+                table_name(row_name(entry["table"])) if entry["table"] else row_name(entry["row"])
+            )
+            # If all lines but the last name their row, the last is probably an unlabelled total.
+            may_be_total = (
+                line_number == last_line_number
+                and len(entries) > 1
+                and row
+                and not (row_on_this_line or has_merged_rows)
             )
             if cells == heading:
                 continue
             if (
-                number < heading_line
-                or (is_bare_total and "-" not in entry["seat"] + entry["count"])
-                or TOTAL.match(next(filter(None, cells)))
-                or TOTAL.match(named_row)
+                line_number < heading_line
+                or (may_be_total and "-" not in entry["seat"] + entry["count"])  # a range is no total
+                or TOTAL.match(next(filter(None, cells)))  # the first filled cell says "Total" or the like
+                or TOTAL.match(row_on_this_line)
             ):
-                self._mark_unused(number)
+                self._mark_unused(line_number)
                 continue
             section = entry["section"] or section
-            row = named_row or row
+            row = row_on_this_line or row
             if entry["seat"] or entry["count"]:
-                entries[number] = entry | {"section": section, "row": row}
-                has_merged_rows |= not named_row
+                entries[line_number] = entry | {"section": section, "row": row}
+                has_merged_rows |= not row_on_this_line
             else:
-                self._mark_unused(number)
+                self._mark_unused(line_number)
         return entries
 
     def _resolve_seat_column(self, entries: _Entries) -> None:

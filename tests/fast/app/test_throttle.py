@@ -14,12 +14,12 @@ from veltrix.domain import limits
 
 
 class ManualClock(SystemClock):
-    """A clock that advances only when a test sets `ahead_s`."""
+    """A clock that advances only when a test sets `elapsed_s`."""
 
-    ahead_s = 0.0
+    elapsed_s = 0.0
 
     def monotonic_s(self) -> float:
-        return self.ahead_s
+        return self.elapsed_s
 
 
 class WaitingRequests:
@@ -46,11 +46,12 @@ async def test_mail_waits_until_load_stays_below_threshold() -> None:
     clock = ManualClock()
     throttle = MailThrottle(clock, requests.held)
     async with asyncio.timeout(2):
+        # This method waits only for a slow event loop, so waiting requests must not block it.
         await throttle.wait_while_busy()
     assert not await _may_send(throttle)
     requests.waiting -= 1
-    assert throttle.requests_first()
-    clock.ahead_s += 2 * CALM_S
+    assert throttle.requests_first(), "requests keep their priority over mail until CALM_S has passed"
+    clock.elapsed_s += 2 * CALM_S
     assert await _may_send(throttle)
 
 
@@ -60,11 +61,11 @@ async def test_sustained_load_delays_mail_only_for_a_limited_time() -> None:
     clock = ManualClock()
     throttle = MailThrottle(clock, requests.held)
     assert not await _may_send(throttle)
-    clock.ahead_s += limits.RUSH_DELAY_S
+    clock.elapsed_s += limits.RUSH_DELAY_S
     assert await _may_send(throttle)
     assert await _may_send(throttle)
     requests.waiting = 0
-    clock.ahead_s += 2 * CALM_S
+    clock.elapsed_s += 2 * CALM_S
     assert await _may_send(throttle)
     requests.waiting = limits.RUSH_OPEN_REQUESTS
     assert not await _may_send(throttle)

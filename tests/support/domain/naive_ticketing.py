@@ -41,6 +41,8 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import RegistrationStatus as Status
 from veltrix.domain.outcomes import Refusal
 
+ADDONS_PER_TICKET_MAX = 10
+
 
 @dataclass
 class Waiter:
@@ -111,18 +113,20 @@ def addons_of(registration: ModelRegistration, ticket: ModelItem) -> list[str]:
     return [item.category for item in registration.active_items() if item.ticket_number == ticket.number]
 
 
-def is_addon_forbidden(event: ModelEvent, ticket: str, others: list[str], key: str) -> bool:
+def is_addon_forbidden(event: ModelEvent, ticket_type_key: str, others: list[str], key: str) -> bool:
     """Return whether the add-on `key` is forbidden for a ticket type that has the add-ons `others`."""
-    ticket_types = {addon_type.key: addon_type for addon_type in event.spec.categories}
-    ticket_type = ticket_types.get(key)
+    ticket_types = {ticket_type.key: ticket_type for ticket_type in event.spec.categories}
+    addon_type = ticket_types.get(key)
+    # `addon_to` lists the ticket types that may have the add-on. Empty means all, and None "not an add-on".
     if (
-        ticket_type is None
-        or ticket_type.addon_to is None
-        or (ticket_type.addon_to and ticket not in ticket_type.addon_to)
+        addon_type is None
+        or addon_type.addon_to is None
+        or (addon_type.addon_to and ticket_type_key not in addon_type.addon_to)
     ):
         return True
+    # Add-ons of the same group exclude each other.
     groups = {ticket_types[other].group for other in others} - {None}
-    return key in others or ticket_type.group in groups or len(others) >= 10
+    return key in others or addon_type.group in groups or len(others) >= ADDONS_PER_TICKET_MAX
 
 
 def codes_of(event: ModelEvent) -> dict[str, AccessCode]:
@@ -471,7 +475,7 @@ class TicketingReferenceModel(ReferenceModel):
                 if covers(code, item.category) and code.discount is not None:
                     item.price = code.discount.applied(item.price)
 
-    # -- changes to a registration ----- ----------------------------------------------------------
+    # -- changes to a registration ----------------------------------------------------------------
 
     def _find_for_change(
         self, event: ModelEvent, envelope: Envelope, registration_id: str

@@ -1,8 +1,9 @@
 """The ledger in SQLite: the decisions on commands, and the resulting events and registrations.
 
-Each log partition has a head, which stores its owner, the owner's term (a fencing token) and the next offset
-to decide. A hold is a registration that reserves capacity until a deadline. Facts are domain events, and
-count as relayed once they are published. The port `Ledger` documents the methods.
+Commands come from a partitioned log. The table `partitions` has one row (the head) for each partition, with
+the process that owns it and the next offset to decide. The owner's term, the pair (epoch, revision), is a
+fencing token: a newer term replaces an older one. Facts are domain events, numbered by `seq`, and count as
+relayed once they are published. The port `Ledger` documents the methods.
 """
 
 from __future__ import annotations
@@ -43,6 +44,9 @@ from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, T
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
 
+# The statements that claim a partition share these parameters:
+#   ?1, ?2  the claimant's term    ?4  the log's number of partitions    ?6  the log's id
+#   ?3      the claimant's name    ?5  the partition                     ?7  the log's first offset
 _TAKE_OVER: Final = f"""
 UPDATE partitions SET epoch = ?1, revision = ?2, owner = ?3, log_partitions = ?4
 WHERE partition = ?5
@@ -55,6 +59,7 @@ INSERT INTO partitions (partition, epoch, revision, owner, next_offset, log_time
 VALUES (?5, ?1, ?2, ?3, 0, 0, 1, 1, 0, '', ?6, ?4)
 RETURNING {HEAD_COLUMNS}
 """
+"""Creates a head at offset 0, under version 1 of the business rules, without any facts."""
 _REBIND: Final = f"""
 UPDATE partitions SET epoch = ?1, revision = ?2, owner = ?3, log_partitions = ?4, topic_id = ?6,
     last_hash = CASE WHEN topic_id = ?6 AND next_offset >= ?7 THEN last_hash ELSE '' END,
@@ -64,8 +69,11 @@ WHERE partition = ?5
   AND (topic_id = ?6 OR next_offset <= ?7)
 RETURNING {HEAD_COLUMNS}
 """
+"""Like `_TAKE_OVER`, but also moves the head to the start of a new log, unless it is in that log already."""
 _NEXT_OFFSET: Final = "SELECT next_offset FROM partitions WHERE partition = ?"
 _INSERT_PARTITION_AT_OFFSET: Final = _INSERT_PARTITION.replace("?3, 0, 0, 1, 1, 0", "?3, ?7, 0, 1, 1, 0")
+"""Like `_INSERT_PARTITION`, but `next_offset` is ?7 instead of 0."""
+# A decision's id has the partition in its high bits and the log offset in its low bits (`NUMBER_MASK`).
 _ERASURES: Final = """
 SELECT id, event, person FROM decisions
 WHERE kind = 'erase_person' AND outcome = 'accepted' AND id BETWEEN ? AND ? AND person IS NOT NULL
@@ -75,6 +83,15 @@ _MARK_RELAYED: Final = """
 UPDATE partitions SET relayed_seq = max(relayed_seq, ?) WHERE partition = ? AND epoch = ? AND revision = ?
 """
 _ADD_PUBLISHED: Final = "INSERT INTO published VALUES (?, ?) ON CONFLICT DO NOTHING"
+
+# A hold reserves capacity for a registration. It expires only when two times have passed: `hold_deadline_ms`,
+# and `hold_ends_ms`, its end on a clock that cannot jump (see `_steady_ms`).
+#
+# The parameters of `_EXPIRED_HOLDS` and `_DUE`:
+#   ?1  the partition      ?3  the steady clock's time    ?5  whether to include reminders
+#   ?2  the cutoff time    ?4  the row limit              ?6  whether to include the holds of ended events
+# The holds of an ended event are due at `ends_ms - 1`, so that they sort before the event's own end.
+#
 # A confirmed registration has a deadline while one of its add-ons is held. Each status has a partial index.
 _EXPIRED_HOLDS: Final = "UNION ALL".join(
     f"""
@@ -101,6 +118,7 @@ ORDER BY due_ms, 2, 3 LIMIT ?4
 """
 """Selects rows of `DueItem`: (organizer, event, registration, hold number, due time, is a reminder)."""
 _CHANGED_MS: Final = "(CAST(unpacked(snapshot) AS TEXT) ->> '$.changed_ms')"
+"""When a registration last changed, read from its stored JSON."""
 _CAP_HOLD_ENDS: Final = tuple(
     f"""
 UPDATE registrations INDEXED BY {index} SET hold_ends_ms = ?1 + hold_deadline_ms - {_CHANGED_MS}
@@ -109,6 +127,7 @@ WHERE status = '{status}' AND hold_deadline_ms IS NOT NULL
 """
     for status, index in (("held", "registrations_held"), ("confirmed", "registrations_addon_held"))
 )
+"""Lets each hold end no later than now (?1) plus its duration, counted from the last change."""
 _HOLDS_AFTER: Final = "UNION ALL".join(
     f"""
 SELECT e.organizer, r.event, r.id, r.hold_number, r.hold_deadline_ms AS due_ms
@@ -117,10 +136,15 @@ WHERE r.status = '{status}' AND r.partition = ?1 AND r.hold_deadline_ms > ?2 AND
 """
     for status in ("held", "confirmed")
 )
+"""Selects the holds of partition ?1 whose registration changed after the time ?2."""
 _KEY_IDS_OF_PERSON: Final = f"""
 SELECT id, key_id FROM decisions
 WHERE id IN ({by_people_query("SELECT ?1 AS lookup_key", "?4", "?5")})
     AND event = ?2 AND id & {NUMBER_MASK} < ?3 ORDER BY id
+"""
+"""Selects the encryption keys of person ?1 in event ?2 before offset ?3.
+
+?4 and ?5 are JSON arrays: the index blocks to search, and the person's decisions that are not indexed yet.
 """
 _UNACCEPTED_WITH_KEYS: Final = f"""
 SELECT {DECISION_COLUMNS} FROM decisions
@@ -292,7 +316,7 @@ class SqliteLedger(SqliteQueries):
         first, last = row_id_of(partition, max(0, after_offset + 1)), row_id_of(partition, NUMBER_MASK)
         with self._snapshots.read() as connection:
             rows = connection.execute(_ERASURES, (first, last, limit)).fetchall()
-        return [(key & NUMBER_MASK, event, person) for key, event, person in rows]
+        return [(row_id & NUMBER_MASK, event, person) for row_id, event, person in rows]
 
     async def unaccepted_with_keys(
         self, partition: int, after_offset: int, before_ms: int, limit: int

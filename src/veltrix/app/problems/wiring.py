@@ -1,4 +1,7 @@
-"""Assembles the health checks and alerts for `veltrix serve` and for a cluster's registration processes."""
+"""Assembles the health checks, and the alerts that report their findings to the server's operator.
+
+`veltrix serve` uses them on one machine, and the registration service's processes in a cluster.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,11 @@ def operator_alerts(
     stack: AsyncExitStack,
     cluster_checks: Checks | None = None,
 ) -> OperatorAlerts:
-    """Build the operator alerts. The caller must run both the result and its `monitor`."""
+    """Build the operator alerts. The caller must run both the result and its `monitor`.
+
+    The checks cover mail delivery, payments, stalled background work and, on one machine, storage.
+    `diagnose_process` adds this process's own problems. `stack` closes the payment providers' connections.
+    """
     documents = ports.documents
     signer = ports.signer
     entropy = ports.entropy
@@ -44,11 +51,13 @@ def operator_alerts(
         ProblemKind.PAYMENTS: PaymentCheck(documents, signer, entropy, clock, providers),
         ProblemKind.STALLED: partial(check_work, Stalls(documents, signer, entropy, clock), clock),
     }
-    store: AnnouncedStore
+    # Remember which problems were already announced, so that a restart does not repeat their alerts.
+    alerted_problems: AnnouncedStore
     if config.clustered:
-        store = AnnouncedRecord(RecordStore(documents, signer, entropy, KIND, Announced), clock)
+        # All processes share one database record, whose type is named `KIND`.
+        alerted_problems = AnnouncedRecord(RecordStore(documents, signer, entropy, KIND, Announced), clock)
     else:
-        store = AnnouncedFile(config.data.directory / "announced.json")
+        alerted_problems = AnnouncedFile(config.data.directory / "announced.json")
         checks = {**StorageChecks(config.data.directory, clock).by_kind(), **checks}
     monitor = ProblemMonitor(checks, diagnose_process)
     metrics.problems(monitor.diagnose)
@@ -56,6 +65,6 @@ def operator_alerts(
         monitor,
         alert_destinations(config),
         partial(send_heartbeat, config),
-        store,
+        alerted_problems,
         config.http.url(config.http.port),
     )

@@ -1,4 +1,6 @@
-"""Warns about ticket prices that the organizer's payment provider does not accept."""
+"""Warns about ticket prices that the organizer's payment provider rejects, such as those below its
+minimum.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,10 @@ from veltrix.schemas.events import EventOut
 
 
 async def refused_price_of(visitor: Visitor, event: EventOut) -> str:
-    """Return the warning for the organizer's provider; empty if none applies or the account is hidden."""
+    """Return a warning if the organizer's provider rejects a price of the event, or else "".
+
+    There is no warning without online payments, or if the signed-in member may not read the provider account.
+    """
     account = await payment_account(visitor, event)
     return "" if account is None else refused_price_text(visitor, event, account.provider)
 
@@ -23,7 +28,10 @@ def refused_price_text(visitor: Visitor, event: EventOut, provider: str) -> str:
 
 
 def _prices(event: EventOut) -> Iterator[tuple[int, str]]:
-    """Yield the (amount, currency) of each ticket type, including add-ons if any ticket is free."""
+    """Yield the (amount, currency) of each price that could be the whole amount of an order.
+
+    An add-on is ordered with a ticket, so its price counts only if some ticket is free.
+    """
     tickets = [ticket_type for ticket_type in event.categories if ticket_type.addon_to is None]
     has_free_ticket = any(not ticket.price.amount_minor for ticket in tickets)
     for ticket_type in event.categories if has_free_ticket else tickets:

@@ -50,6 +50,7 @@ class Applications:
     mailed: str
     """The sentence that says that applicants are notified by mail."""
     may_answer: bool
+    """Whether applications can still be approved or declined."""
 
 
 async def read_applications(visitor: Visitor, event: EventOut, total: int, cursor: str) -> Applications:
@@ -59,12 +60,12 @@ async def read_applications(visitor: Visitor, event: EventOut, total: int, curso
     )
     seats = await read_seats(visitor, event)
     return Applications(
-        max(total, len(page.items)),
-        [_application(visitor, event, seats, registration) for registration in page.items],
-        f"?{urlencode({'cursor': page.next_cursor})}" if page.next_cursor else "",
-        seats_left(visitor, event, seats),
-        visitor.mail_notice(visitor.text["applications"]["mailed"]),
-        can_decide_applications(event),
+        total=max(total, len(page.items)),
+        shown=[_application(visitor, event, seats, registration) for registration in page.items],
+        next_page=f"?{urlencode({'cursor': page.next_cursor})}" if page.next_cursor else "",
+        seats_left=seats_left(visitor, event, seats),
+        mailed=visitor.mail_notice(visitor.text["applications"]["mailed"]),
+        may_answer=can_decide_applications(event),
     )
 
 
@@ -84,14 +85,18 @@ def seats_left(visitor: Visitor, event: EventOut, seats: Seats) -> str:
 
 
 def outlook_of(event: EventOut, seats: Seats, registration: RegistrationOut) -> Outlook:
-    """Estimate an approval's outcome. Only the pools of each ticket type's last price step count."""
-    pools = {key: ticket.last.pools for ticket in ticket_types(event) for key in ticket.keys}
+    """Estimate an approval's outcome. A pool is a capacity from which ticket types take seats.
+
+    Of a ticket type with price steps (early bird, then regular), only the last step's pools count.
+    """
+    pools = {key: price_steps.last.pools for price_steps in ticket_types(event) for key in price_steps.keys}
     tickets = [
         ticket for ticket in registration.seats if ticket.status != "cancelled" and not ticket.addon_to
     ]
     seats_needed = Counter(pool for ticket in tickets for pool in pools.get(ticket.category, ()))
     waitlist = event.waitlist
     # With a strict waitlist, nobody may overtake those who wait, even if seats are free.
+    # Only with a single pool is it certain that they wait for the same seats as the applicant.
     must_queue = waitlist and waitlist.mode is WaitlistMode.STRICT and seats.waiting and len(seats.pools) == 1
     if not must_queue and all(pool.free >= seats_needed[pool.key] for pool in seats.pools):
         return "seats"
@@ -108,7 +113,7 @@ def _application(
     counts = Counter(titles.get(ticket.category, ticket.category) for ticket in active)
     tickets = " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())
     answers_by_ticket = answers_of(visitor, event, registration)
-    answers = list(answers_by_ticket[0])
+    answers = list(answers_by_ticket[0])  # key 0 holds the answers for the order as a whole
     for position, ticket in enumerate((ticket for ticket in active if not ticket.addon_to), 1):
         if ticket.attendee and not (contact and contact.name == ticket.attendee.name):
             answers.append(

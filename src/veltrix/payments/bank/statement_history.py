@@ -38,7 +38,9 @@ class SeenPayment(msgspec.Struct, omit_defaults=True):
     amount_minor: int
     currency: str
     day: str = ""
+    """The ISO date of the payment; empty if unknown."""
     references: tuple[str, ...] = ()
+    """The payment references in the transfer's text, each as `event/number`."""
     sender: str = ""
     """A digest of the payer's name, or of the transfer's text if there is no name."""
     name: str = ""
@@ -88,6 +90,9 @@ class SimilarPayments:
     """
 
     def __init__(self) -> None:
+        # The index key is (amount, currency, day, match key). Each payment is listed under several keys:
+        # - day: its own day, which is `()` if it is undated, and `_ANY_DAY`;
+        # - match key: each of its references, and the pair (sender, whether it has a reference).
         self._index: dict[tuple[object, ...], dict[str, SeenPayment]] = defaultdict(dict)
 
     def add(self, key: str, payment: SeenPayment) -> None:
@@ -106,8 +111,10 @@ class SimilarPayments:
         )
 
     def _candidates(self, payment: SeenPayment) -> Iterator[tuple[str, SeenPayment]]:
-        # In a sender key, the flag says whether the indexed payment has a reference.
+        # The sender's payments without a reference (False) always match. Those with a reference (True) match
+        # by sender only if this payment has none.
         match_keys = [*(payment.references or [(payment.sender, True)]), (payment.sender, False)]
+        # A dated payment matches its own day and undated payments. An undated payment matches all days.
         for day in (day_comparison_key(payment.day), ()) if payment.day else (_ANY_DAY,):
             for match_key in match_keys:
                 yield from self._index.get(
@@ -128,7 +135,7 @@ class SeenPaymentStore:
         index_keys = set(map(_day_index_key, days))
         undated_key = _day_index_key("")
         records: dict[str, Record[SeenPayment]] = {}
-        # `about` is the store's index key. An undated payment can match any day, so all records are scanned.
+        # An undated payment can match any day, so it needs the unfiltered scan, `about=""`.
         for index_key in [""] if undated_key in index_keys else sorted({*index_keys, undated_key}):
             records |= {record.id: record async for record in self._records.scan(organizer, about=index_key)}
         return records

@@ -1,4 +1,8 @@
-"""The response to an imported bank statement, which accounts for every row of the file."""
+"""The response to an imported bank statement, which accounts for every row of the file.
+
+The import first makes a `Plan` for each incoming payment: record it for a registration, skip it, or queue it
+for the organizer's review. The API calls an item in that queue a "question".
+"""
 
 from __future__ import annotations
 
@@ -29,16 +33,18 @@ class BankPayment(msgspec.Struct, kw_only=True):
     result: str
     amount_minor: int
     currency: str
-    text: str
-    registration: str | UnsetType = UNSET
-    event: OtherEvent | UnsetType = UNSET
+    text: str  # the text of the bank transfer
+    registration: str | UnsetType = UNSET  # set if exactly one registration matches
+    event: OtherEvent | UnsetType = UNSET  # the id and title of the payment's event
+    # The registration's status and balance after the payment was recorded.
     status: str | UnsetType = UNSET
     balance: BalanceOut | UnsetType = UNSET
+    # For a payment that needs review: why, the review item's id, and the suggested amount per registration.
     reason: str | UnsetType = UNSET
     question: str | UnsetType = UNSET
     suggestion: list[Part] | UnsetType = UNSET
-    other_event: OtherEvent | UnsetType = UNSET
-    unreadable_day: str | UnsetType = UNSET
+    other_event: OtherEvent | UnsetType = UNSET  # set only with the result `other_event`
+    unreadable_day: str | UnsetType = UNSET  # the text of a date that could not be parsed
 
 
 class BankSummary(msgspec.Struct):
@@ -47,7 +53,7 @@ class BankSummary(msgspec.Struct):
     file. The sums leave out payments in another currency."""
 
     recorded: int = 0
-    known: int = 0
+    known: int = 0  # recorded from an earlier file, or dismissed
     questions: int = 0
     skipped: int = 0
     other_events: int = 0
@@ -55,7 +61,7 @@ class BankSummary(msgspec.Struct):
     recorded_minor: int = 0
     questions_minor: int = 0
     currency: str = ""
-    released: int | UnsetType = UNSET
+    released: int | UnsetType = UNSET  # how many overdue, unpaid reservations the import releases
 
 
 class BankReport(msgspec.Struct):

@@ -38,7 +38,7 @@ class PayerRefundMail(DirectMail):
     practice: bool
     """Whether the payment was made in test mode."""
     outcome: str
-    """"" if the refund was sent, "failed" if it is still owed, or "otherwise" if the organizer repaid it
+    """Empty if the refund was sent, "failed" if it is still owed, or "otherwise" if the organizer repaid it
     in another way.
     """
 
@@ -57,16 +57,17 @@ class PayerRefundMails:
     async def notify(
         self, record: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare
     ) -> None:
-        """Mail the payer that the refund was sent, failed, or was repaid in another way; once per outcome."""
+        """Mail the payer that the refund was sent, failed, or was repaid in another way; once per outcome.
+
+        `holding` is the part of the payment that belongs to the transferred registration.
+        """
         organizer = record.document.organizer
         registration = holding.registration
         spec = holding.event.spec
+        payer_order_id = holding.line.payment.payer
         # If the registration records both the refund and its payer, the regular refund mail is sent.
         is_recorded = registration.account is not UNSET and refund.recorded
-        if (
-            is_recorded
-            and await find_buyer(self._queries, registration, holding.line.payment.payer) is not None
-        ):
+        if is_recorded and await find_buyer(self._queries, registration, payer_order_id) is not None:
             return
         payer = await payer_in_record(self._queries, self._vault, record.value)
         if payer is None or not payer.email:
@@ -76,21 +77,24 @@ class PayerRefundMails:
         if holder is not None and holder.email == payer.email:
             return
         if await self._deliverability.delivery_problem(organizer, payer.email) in (
-            DeliveryProblem.RETURNED,
-            DeliveryProblem.OFF,
+            DeliveryProblem.RETURNED,  # the address bounced or is invalid
+            DeliveryProblem.OFF,  # the organizer or the recipient stopped all mail
         ):
             return
         language = await self._mailer.language(payer.locale, spec, organizer, registration.event)
         outcome = ""
         if refund.state is RefundState.FAILED:
             outcome = "failed" if refund.is_unsettled else "otherwise"
+        # `read_later` turns off relative times such as "today".
         fmt = Formatter(language, record.document.created_ms, read_later=True)
         refunded = fmt.money(refund.amount_minor, record.value.currency)
         mail = PayerRefundMail(
-            language, spec.title.best(language), refunded, bool(record.value.in_test_mode), outcome
+            language,
+            title=spec.title.best(language),
+            amount=refunded,
+            practice=bool(record.value.in_test_mode),
+            outcome=outcome,
         )
         # This key is stored: changing it would send these mails again.
         dedup_key = f"{refund.id} payer_refund" + (f"_{outcome}" if outcome else "")
-        await self._mailer.send(
-            organizer, payer.email, payer.name, mail, dedup_key, holding.line.payment.payer
-        )
+        await self._mailer.send(organizer, payer.email, payer.name, mail, dedup_key, payer_order_id)

@@ -26,7 +26,10 @@ def make_metrics(service):
 
 
 def scrape(metrics, at_s, url="http://h:1", started=1.0):
-    """Return the metrics page as if it had been fetched at `at_s`."""
+    """Return the metrics and the ten busiest events, as if fetched at `at_s`.
+
+    `started` is the start time of the process, so a new value simulates a restart.
+    """
     samples = parse_metrics(metrics.page()[0].decode())
     samples["process_start_time_seconds"] = {(): started}
     return Scrape(url, at_s, samples, metrics.hot.top(10))
@@ -53,7 +56,8 @@ def test_rates_and_latencies_cover_the_interval_between_scrapes():
     assert frame.rates["requests"] is None, "neither process serves HTTP requests"
     median = frame.latencies["decided"]["p50"]
     assert median is not None
-    assert 0.00315 <= median <= 0.004
+    assert 0.00315 <= median <= 0.004  # the bounds of the histogram's bucket
+    # "told" is the delivery time of mails and webhooks, which neither process sends.
     assert frame.latencies["told"] == {"p50": None, "p99": None}
 
 
@@ -83,7 +87,7 @@ def test_partitions_have_their_owner_and_their_lag():
 def test_outage_recovery_restart_and_unreadiness_are_incidents():
     metrics = make_metrics("ticker")
     view = View()
-    ready = {"campaigning": True}
+    ready = {"campaigning": True}  # the readiness check that the process takes part in leader elections
     metrics.readiness(lambda: ready)
     view.frame([scrape(metrics, 0.0)], "t0")
     assert view.frame([failed_scrape(1.0)], "t1").services[0]["state"] == "gone"
@@ -94,7 +98,7 @@ def test_outage_recovery_restart_and_unreadiness_are_incidents():
     assert frame.services[0]["state"] == "ready"
     ready["campaigning"] = False
     frame = view.frame([scrape(metrics, 4.0, started=2.5)], "t4")
-    assert frame.services[0] | {"state": "not ready", "why": "campaigning"} == frame.services[0]
+    assert (frame.services[0]["state"], frame.services[0]["why"]) == ("not ready", "campaigning")
     frame = view.frame([scrape(metrics, 5.0, started=4.5)], "t5")
     assert [(incident["at"], incident["what"]) for incident in frame.incidents] == [
         ("t5", "was started anew"),
@@ -109,7 +113,7 @@ def test_violations_fencing_and_quarantine_are_counted_as_incidents():
     view = View()
     processing = make_metrics("processing")
     view.frame([scrape(metrics, 0.0), scrape(processing, 0.0, "http://p:1")], "t0")
-    metrics.checked("pools_balance", 1)
+    metrics.checked(invariant="pools_balance", violations=1)
     processing.fenced(0)
     processing.fenced(0)
     processing.decided("register", "quarantined", "quarantined")
@@ -133,6 +137,7 @@ def test_repeated_failures_merge_into_one_incident_beside_their_cause():
         registration.append_failed("unavailable")
         view.frame([scrape(registration, second), failed_scrape(second, "http://p:1")], f"t{second}")
     incidents = [tuple(incident.values()) for incident in view.incidents]
+    # Each row has the first and the last time, the process, the description and a count.
     assert incidents == [
         ("t1", "t29", "registration h:1", "commands were not appended: 503", 29),
         ("t1", "t1", "registration h:1", "Kafka is silent", 0),
@@ -144,9 +149,9 @@ def test_limits_are_sorted_by_saturation_and_hot_events_are_summed():
     first = make_metrics("processing")
     second = make_metrics("processing")
     view = View()
-    first.bound("small", lambda: 9, 10)
-    first.bound("empty", lambda: 0, 10)
-    second.bound("large", lambda: 50, 1000)
+    first.bound("small", used=lambda: 9, maximum=10)
+    first.bound("empty", used=lambda: 0, maximum=10)
+    second.bound("large", used=lambda: 50, maximum=1000)
     for metrics, count in ((first, 3), (second, 2)):
         for _ in range(count):
             metrics.decided("register", "accepted", "", "evt_hot")

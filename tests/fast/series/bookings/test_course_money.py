@@ -28,6 +28,7 @@ from veltrix.ports.members import Role
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 HALF_REFUND_TERMS = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
+"""Buyers may cancel by themselves (`returning`), and get 50% back until the start."""
 ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
 
 
@@ -58,7 +59,8 @@ async def wait_for_invoice(platform, registration_id, total_minor):
     """Wait until the current invoice has this total, and return the invoice."""
 
     async def has_total():
-        return (await invoices(platform, registration_id))[-1] == (False, total_minor)
+        is_credit_note, newest_total_minor = (await invoices(platform, registration_id))[-1]
+        return not is_credit_note and newest_total_minor == total_minor
 
     await eventually(has_total)
     return (await platform.service.foundation.ports.queries.registration(registration_id)).invoices[-1]
@@ -78,7 +80,8 @@ def keepable_amount(page):
 
 def last_mail(platform):
     """Return the text of the newest mail about several dates."""
-    return " ".join(mails(platform)[-1][1].get_body(("plain",)).get_content().split())
+    _recipient, mail = mails(platform)[-1]
+    return " ".join(mail.get_body(("plain",)).get_content().split())
 
 
 async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(monkeypatch):
@@ -86,6 +89,7 @@ async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(mo
         page_path, ids, _, _ = await book_and_pay(platform, 150, invoice="true")
         days = [line.day for line in (await wait_for_invoice(platform, ids[0], 15000)).lines]
         queries = platform.service.foundation.ports.queries
+        # Delay the invoice's correction until two dates have moved.
         monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 60.0)
         await cancel_course(platform, page_path)
         await reschedule_date(platform, ids[0], "2031-03-19")
@@ -106,7 +110,7 @@ async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(mo
         assert [line.day for line in (await wait_for_invoice(platform, ids[0], 7500)).lines] == days
         await reschedule_date(platform, ids[2], "2031-04-02")
         assert not await is_outdated()
-        assert len(await invoices(platform, ids[0])) == 3
+        assert len(await invoices(platform, ids[0])) == 3  # the invoice, its credit note, the fee's invoice
 
 
 @pytest.mark.parametrize(
@@ -122,13 +126,15 @@ async def test_fee_is_based_on_the_course_total_and_capped_at_the_amount_paid(
         totals = await cancel_course(platform, page_path)
         assert (totals["Fee"], totals.get("You get back")) == (expected_fee, expected_refund)
         assert (
-            f"To be refunded: {expected_refund[:-3]} "
+            f"To be refunded: {expected_refund.removesuffix('.00')} "
             if expected_refund
-            else f"a fee of {expected_fee[:-3]}."
+            else f"a fee of {expected_fee.removesuffix('.00')}."
         ) in last_mail(platform)
         await wait_for_invoice(platform, ids[0], min(euros, 75) * 100)
         _, _, sums_sheet, _ = await sheets_of_month(platform)
-        assert [row[-1] for row in sums_sheet[4:]] == [0, 0, max(0, euros - 75), 0]
+        # In the monthly books, only what was paid beyond the €75 fee is unsettled.
+        _, _, _, _, uninvoiced, unpaid, overpaid, open_invoices = (row[-1] for row in sums_sheet)
+        assert (uninvoiced, unpaid, overpaid, open_invoices) == (0, 0, max(0, euros - 75), 0)
 
 
 @pytest.mark.parametrize(("overpaid_minor", "expected_refund"), [(0, "€123.45"), (310, "€126.55")])
@@ -140,7 +146,7 @@ async def test_refund_matches_the_amount_shown_before_cancelling(overpaid_minor,
         page_path, ids, _, _ = await book_and_pay(
             platform, 0, HALF_REFUND_TERMS | {"categories": odd_priced_types}, invoice="true"
         )
-        money = {"amount_minor": 24690 + overpaid_minor}
+        money = {"amount_minor": 6 * 4115 + overpaid_minor}
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/payments", json=money)
         assert (await cancellation_amounts(platform, page_path))["You get back"] == expected_refund
         totals = await cancel_course(platform, page_path)
@@ -259,9 +265,9 @@ async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(k
                 await platform.organizer.post(f"/v1/registrations/{ids[-1]}/dates/money-returns")
             ).is_success
         assert amounts_by_kind((await platform.public.get(page_path)).text)["You get back"] == expected_refund
-        await member.send({"action": "paid_all", "amount": expected_refund[1:], "refund": "1"})
-        assert f"{expected_refund[:-3]} " in member.confirmation
-        assert f"been refunded {expected_refund[:-3]} " in last_mail(platform)
+        await member.send({"action": "paid_all", "amount": expected_refund.removeprefix("€"), "refund": "1"})
+        assert f"{expected_refund.removesuffix('.00')} " in member.confirmation
+        assert f"been refunded {expected_refund.removesuffix('.00')} " in last_mail(platform)
         assert "You get back" not in amounts_by_kind((await platform.public.get(page_path)).text)
 
 

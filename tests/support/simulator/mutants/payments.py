@@ -1,9 +1,8 @@
 """Deliberate bugs (mutants) in payments, invoices and multi-visit passes ("cards").
 
-The simulator must detect each one.
-
-A mutant has a name, the invariant it breaks, source patches, and a pattern for the expected error
-(`complaint`). `features` selects the simulated workload.
+The simulator must detect each one, with an error that matches the regular expression `complaint`. Each
+`Patch` gives a module, a piece of its source and the replacement. `features` selects the simulated workload,
+and `faults` the injected failures.
 """
 
 from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
@@ -11,10 +10,11 @@ from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Pa
 _PAYMENTS = "veltrix.payments.online.lifecycle"
 
 MUTANTS = (
+    # A payment for a registration that is no longer active is not refunded.
     Mutant(
-        "money for a lost ticket kept",
-        "nobody pays without a ticket or their money back",
-        (
+        name="money for a lost ticket kept",
+        breaks="nobody pays without a ticket or their money back",
+        patches=(
             Patch(
                 "veltrix.payments.online.refunds",
                 "        return +owed\n",
@@ -26,10 +26,11 @@ MUTANTS = (
         complaint="was paid for .* which is|had no tickets, and is kept",
         faults=HARMLESS_FAULTS,
     ),
+    # A checkout that the buyer has not completed counts as paid in full.
     Mutant(
-        "an open payment taken for a paid one",
-        "nobody gets a paid ticket without paying",
-        (
+        name="an open payment taken for a paid one",
+        breaks="nobody gets a paid ticket without paying",
+        patches=(
             Patch(
                 _PAYMENTS,
                 "        if status.state is ProviderPaymentState.PAID:\n",
@@ -44,10 +45,11 @@ MUTANTS = (
         features=("online",),
         complaint="counts for a ticket, and was not paid",
     ),
+    # The refund for returned tickets is never sent.
     Mutant(
-        "a promised refund kept",
-        "people get back what was promised",
-        (
+        name="a promised refund kept",
+        breaks="people get back what was promised",
+        patches=(
             Patch(
                 "veltrix.payments.online.refunds",
                 "if counts[registration_id] < limits.REFUNDS_MAX]",
@@ -58,10 +60,11 @@ MUTANTS = (
         complaint="for tickets given back, and is kept",
         faults=HARMLESS_FAULTS,
     ),
+    # The cancellation fee is the full price, whatever the refund terms say.
     Mutant(
-        "nothing comes back for a ticket",
-        "people get back what was promised",
-        (
+        name="nothing comes back for a ticket",
+        breaks="people get back what was promised",
+        patches=(
             Patch(
                 "veltrix.domain.money.fees",
                 "fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percent)",
@@ -72,9 +75,9 @@ MUTANTS = (
         complaint="is kept, and at most",
     ),
     Mutant(
-        "an invoice for several registrations is never corrected",
-        "invoices less credit notes equal the charges",
-        (
+        name="an invoice for several registrations is never corrected",
+        breaks="invoices less credit notes equal the charges",
+        patches=(
             Patch(
                 "veltrix.invoices.reconciler",
                 "        if not _needs_work(bill):\n",
@@ -85,9 +88,9 @@ MUTANTS = (
         complaint="its invoices add up to .* and it is charged",
     ),
     Mutant(
-        "a requested invoice waits for ever",
-        "a paid order gets the invoice that was requested",
-        (
+        name="a requested invoice waits for ever",
+        breaks="a paid order gets the invoice that was requested",
+        patches=(
             Patch(
                 "veltrix.invoices.reconciler",
                 "elif invoice_request is not UNSET and bill.is_requested_invoice_due():",
@@ -97,10 +100,11 @@ MUTANTS = (
         features=("invoices", "bookings"),
         complaint="was never issued",
     ),
+    # A change of date stops halfway: the money leaves the old registration, but never reaches the new one.
     Mutant(
-        "a rebooking ends when it has left",
-        "no money stays in transit",
-        (
+        name="a rebooking ends when it has left",
+        breaks="no money stays in transit",
+        patches=(
             Patch(
                 "veltrix.series.rebooking.job",
                 "        return await self._join(context, progress.departure, new)\n",
@@ -110,10 +114,11 @@ MUTANTS = (
         features=("rebookings",),
         complaint="audit of the journal: .*transit",
     ),
+    # A visit for which the holder has no seat is not credited back to the pass.
     Mutant(
-        "a visit kept without a seat",
-        "a card pays only for seats",
-        (
+        name="a visit kept without a seat",
+        breaks="a card pays only for seats",
+        patches=(
             Patch(
                 "veltrix.series.passes.visits",
                 "ReturnVisit(visit_pass.id, record.id)",
@@ -123,10 +128,11 @@ MUTANTS = (
         features=("cards",),
         complaint="nobody has a seat for it",
     ),
+    # A pass can still be used when no visits are left.
     Mutant(
-        "a card without an end",
-        "nobody uses more visits than they bought",
-        (
+        name="a card without an end",
+        breaks="nobody uses more visits than they bought",
+        patches=(
             Patch(
                 "veltrix.domain.rules.passes",
                 "    if not visits_left(spec, registration):\n",
