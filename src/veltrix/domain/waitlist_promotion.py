@@ -1,11 +1,14 @@
-"""Decides who gets free seats, who must wait, and who is promoted from the waitlist.
+"""Decides who gets free seats, who is promoted from the waitlist, and how long unpaid seats are held.
 
-A party is the tickets of one registration. Its `PoolDemand` is the number of seats that it takes from each
-pool (a capacity shared by ticket types). A pool is "short" for a party if it has fewer free seats than the
-party needs. Parties with the same need form a queue of (arrival number, waitlist key) pairs, and `heads` maps
-each need to the first pair of its queue.
+A party (the tickets of one registration) gets all its seats or none. Its `need` lists the seats that it takes
+from each pool, a capacity that ticket types share: for example, `(("hall", 2), ("vip", 1))`. A pool is
+"short" for a party if it has fewer free seats than the party needs.
 
-The module also computes holds, the time for which seats stay reserved pending payment.
+Suppose that one seat is free, and a party of two is waiting. With a strict waitlist, a single newcomer must
+queue behind that party. Otherwise the newcomer gets the seat.
+
+The waitlist has one queue for each distinct need, and `event.waiting.lines()` yields the (need, queue) pairs.
+A queue's entries are (arrival number, waitlist key), and its first entry is called its head.
 """
 
 from __future__ import annotations
@@ -51,6 +54,7 @@ def wins_seats(event: EventState, need: PoolDemand, arrival: int) -> bool:
     """
     pools = {pool for pool, _ in need}
     return _fits(event, need) and not any(
+        # `queue[0][0]` is the arrival number of the queue's head.
         queue[0][0] < arrival and _fits(event, other_need) and any(pool in pools for pool, _ in other_need)
         for other_need, queue in event.waiting.lines()
     )
@@ -83,12 +87,13 @@ def take_seats(free: dict[str, int], need: PoolDemand) -> None:
         free[pool] -= count
 
 
-def counted_pools(tickets: Iterable[Collection[str]]) -> Iterator[str]:
-    """Yield a small set of pools that covers all ticket types, given the pools of each type.
+def counted_pools(pools_of_each_type: Iterable[Collection[str]]) -> Iterator[str]:
+    """Yield the pools whose capacities add up to the size of the event, without counting seats twice.
 
-    Pools are picked greedily, so a pool that only limits a part of a larger pool is left out.
+    For example, regular tickets use "hall", and early-bird tickets use "hall" and "early". Only "hall" is
+    counted. The pool that covers the most remaining ticket types is picked first.
     """
-    uncovered = [set(pools) for pools in tickets]
+    uncovered = [set(pools) for pools in pools_of_each_type]
     while any(uncovered):
         (pool, _), *_ = Counter(pool for pools in uncovered for pool in sorted(pools)).most_common(1)
         yield pool
@@ -110,9 +115,9 @@ def must_queue(event: EventState, need: PoolDemand, free: Mapping[str, int] | No
         free = event.free_seats()
     strict = _is_strict(event)
     pools = {pool for pool, _ in need}
-    if (
-        event.has_slots and event.is_waitlist_checked
-    ):  # any party that fits is waiting for a slot that has begun
+    if event.has_slots and event.is_waitlist_checked:
+        # All possible promotions have been made. A party that fits and still waits wants a time slot that has
+        # begun, so it has no priority.
         return strict and any(_is_short(other_need, pools, free) for other_need, _ in event.waiting.lines())
     heads = {other_need: queue[0] for other_need, queue in event.waiting.lines()}
     competing = [other_need for other_need in heads if any(pool in pools for pool, _ in other_need)]

@@ -15,11 +15,14 @@ _LABELS: Final = Labels(
     r"rabatt sconto descuento r[ée]duction acc[èe]s your use dein ihr votre ton de d "
     r"ticket billet pass payment paiement \w*referenz r[ée]f[ée]rence r[ée]f verwendungszweck communication"
 )
+"""Patterns for the words that people paste along with a code, as in "Your promo code: SUN"."""
 _SEPARATORS: Final = re.compile(r"[\s\-_./\u00b7]+")
 _LETTERS_OR_DIGITS: Final = re.compile(r"[^\W\d_]+|\d+")
 # `console/door/assets/door_list.js` has the same pattern.
 _TICKET: Final = re.compile(r"(?<![A-Z0-9])T[ ._-]*1((?:[ ._-]*[A-Z0-8]){23})(?![A-Z0-9])")
+"""A ticket code: "T1" and 23 Base32 characters or their lookalikes, with any separators in between."""
 _TICKET_LOOKALIKES: Final = str.maketrans("018", "OIB")
+"""Base32 has no 0, 1 or 8, so these digits must be misread letters."""
 _SECRET: Final = re.compile(r"(?<!\w)(?:vk|sk|rk|pk|whsec|live|test|access)_[\w+/= -]+", re.ASCII)
 _HEX_COLOUR: Final = re.compile(r"(?:#|0x)?([0-9a-f]{6}|[0-9a-f]{3})")
 _RGB_COLOUR: Final = re.compile(r"(?:rgb)?[ (]*([0-9]{1,3})[ ,;/]+([0-9]{1,3})[ ,;/]+([0-9]{1,3})")
@@ -32,10 +35,11 @@ def bare_codes(text: str) -> list[str]:
     plain = plain_text(text[: limits.PASTED_VALUE_MAX_CHARS])
     codes = (
         plain,
-        unwrapped(plain),
-        plain.partition(":")[2].strip(" \"'"),
-        unwrapped(plain.rpartition(":")[2]),
+        unwrapped(plain),  # without surrounding quotes and punctuation
+        plain.partition(":")[2].strip(" \"'"),  # after the first colon
+        unwrapped(plain.rpartition(":")[2]),  # after the last colon
         _LABELS.remove(plain),
+        # The last word, but only if the text has a label.
         unwrapped(plain.rpartition(" ")[2]) if _LABELS.remove(plain) != unwrapped(plain) else "",
     )
     return [code for code in dict.fromkeys(codes) if code]

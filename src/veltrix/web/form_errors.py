@@ -1,8 +1,8 @@
 """Turns validation errors (faults) into sentences for HTML forms.
 
-The catalogue stores each fault as two sentence fragments, the error and its remedy, which the API returns
-separately. This module adds a grammatical subject and joins them, unless `form_errors/own` has a complete
-sentence for the fault.
+The translations store each fault as two fragments, which the API returns separately: the error, such as "has
+no @", and its remedy. A form needs a whole sentence, so this module puts a subject before the error, and
+appends the remedy.
 """
 
 from __future__ import annotations
@@ -22,13 +22,14 @@ def form_error(fault: FieldFault, language: str) -> str:
     words = texts(language, "form_errors")
     params = format_params(fault, language)
     has_minor_units = _has_minor_units(fault)
-    if fault.code in words["own"] and not has_minor_units:
+    if fault.code in words["own"] and not has_minor_units:  # this fault has a ready-made sentence
         return str(words["own"][fault.code].format_map(params))
     text = fault_text(fault.code, language)
     full_stop = words["full_stop"]
     message, remedy = text.fault.format_map(params), text.remedy.format_map(params)
     if has_minor_units:
-        # Omit a remedy that contains a non-zero number, because that number is in minor units.
+        # The API's text would say "500" for €5. Use a general message about the amount instead, and omit
+        # the remedy too if it contains such a number.
         if set(remedy) & set("123456789"):
             return f"{words['amount']}{full_stop}"
         message = words["amount"]
@@ -55,4 +56,5 @@ def _with_subject(message: str, code: str, words: Mapping[str, Any]) -> str:
 
 
 def _capitalized(text: str) -> str:
+    """Capitalize the first word, unless it has a slash, as a URL or path does."""
     return text if "/" in text.split(maxsplit=1)[0] else text[:1].upper() + text[1:]

@@ -12,19 +12,21 @@ BLOOD_DRIVE = {
     "begins": "2031-01-20",
     "time": "14:00",
     "until": "19:00",
-    "seats": "4",
+    "seats": "4",  # per appointment
 }
 PARENTS_EVENING = BLOOD_DRIVE | {"time": "16:00", "minutes": "10", "seats": "1", "titles": HOSTS}
 THEATRE = {
     "kind": "performances",
     "begins": "2031-03-08T19:30",
+    # Further performances.
     "begins.1": "2031-03-07T19:30",
     "begins.2": "2031-03-09T15:00",
     "rows": "10",
     "row_seats": "18",
     "price": "24",
-    "reduced": "12",
+    "reduced": "12",  # the reduced price
 }
+# Two tours every Saturday (weekday 6).
 TOURS = {"kind": "tours", "begins": "2027-04-05", "weekday.6": "1", "times": "14:00, 11:00", "price": "18"}
 CAMP = {
     "kind": "course",
@@ -32,8 +34,8 @@ CAMP = {
     "ends": "2031-08-15T16:00",
     "seats": "24",
     "price": "180",
-    "children": "1",
-    "siblings": "20",
+    "children": "1",  # the checkbox for a children's course
+    "siblings": "20",  # the discount in percent, from two tickets on
 }
 
 

@@ -1,9 +1,13 @@
 """Steps of the random payment scenarios: payments, refunds, invoices and the passing of time.
 
-Each step sends requests through `player` (as the organizer if the person is None), makes its random choices
-with `choose`, and may return invariant violations. `skip_unless` skips a step that is impossible in the
-current state. `player.world` records the real movements of money, and `player.snapshot` what the platform
-reports. A question is a bank transfer that the platform could not match to an order.
+A scenario is a random sequence of these functions. Each may return invariant violations, and receives:
+
+- `player`, which sends requests as a person, or as the organizer if the person is None.
+- `choose(options, label)`, which picks a random option and records its label for replay.
+
+Most steps first choose an `Actor`: a person or the organizer, together with the registration that they act
+on. `skip_unless` skips a step that is impossible now. `player.world` records the real movements of money, and
+`player.snapshot` what the platform reports. A question is a bank transfer that matches no order.
 """
 
 import math
@@ -115,6 +119,7 @@ async def _refund_part(player: Player, actor: Actor, operation: str, body: Json,
     """
 
     def retained_minor() -> int:
+        """Return the money that the organizer keeps so far, according to the accounting journal."""
         return pot_balance(player.snapshot.entries(*actor.purchase.people), "price", "fee", "undecided")
 
     before_minor = retained_minor()
@@ -125,7 +130,7 @@ async def _refund_part(player: Player, actor: Actor, operation: str, body: Json,
     is_accepted = (await player.attempt(None, f"{actor.path}/{operation}", body)).ok
     await player.refresh_snapshot()
     released_minor = before_minor - retained_minor()
-    expected_minor = asked_minor * is_accepted
+    expected_minor = asked_minor if is_accepted else 0
     if released_minor > expected_minor or (must_be_exact and released_minor < expected_minor):
         detail = f"{euros(released_minor)} instead of {euros(expected_minor)}"
         return [Violation(Law.DECISIONS, "a partial refund differs from the request", detail)]

@@ -29,6 +29,7 @@ SURNAMES = {
 
 
 def iban(account: int) -> str:
+    """Return a valid German IBAN. In the checksum, "131400" stands for "DE00" (ISO 13616)."""
     digits = f"37040044{account:010d}"
     return f"DE{98 - int(digits + '131400') % 97:02d}{digits}"
 
@@ -42,18 +43,19 @@ def euros(amount_minor: int) -> str:
 
 @dataclass(eq=False)
 class Purchase:
-    """One buyer's order, together with its later ticket transfers and rebookings.
-
-    The API does not name the recipients of `manual_refunds_minor`. `parking_payer` is the
-    person who added and paid the only parking space. `paid_elsewhere` lists the ticket types that were paid
-    in another ticketing system.
-    """
+    """One buyer's order, together with its later ticket transfers and rebookings."""
 
     people: list[Person] = field(default_factory=list)
     invoice_requested: bool = False
     manual_refunds_minor: int = 0
+    """The total refunded by hand, such as in cash.
+
+    It is kept per purchase, because the recipient is unknown.
+    """
     parking_payer: Person | None = None
+    """The person who added and paid for the purchase's only parking space, an add-on."""
     paid_elsewhere: tuple[str, ...] = ()
+    """The ticket types that were paid in another ticketing system."""
 
     def __str__(self) -> str:
         return f"{self.people[0]}'s purchase"

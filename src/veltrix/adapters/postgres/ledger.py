@@ -72,6 +72,11 @@ WHERE $6 AND e.status IN ('open', 'closed') AND e.partition = $1 AND e.ends_ms <
 """
     for status in ("held", "confirmed")
 )
+"""The part of `_DUE` that finds the holds to expire. It has two SELECTs for each status:
+
+1. Holds past their deadline, whose full duration has also passed since their commit (`hold_ends_ms`).
+2. Holds with a later deadline whose event has ended. `ends_ms - 1` sorts them before the event's end.
+"""
 _DUE: Final = f"""
 {_DUE_HOLDS}
 UNION ALL
@@ -82,8 +87,18 @@ SELECT organizer, id, '', 0, remind_ms, true FROM ledger.events
 WHERE $5 AND remind_ms IS NOT NULL AND partition = $1 AND remind_ms < $2 AND starts_ms > $2
 ORDER BY due_ms, 2, 3 LIMIT $4
 """
-"""The query for `DueItem` rows. $1 to $6 are partition, before_ms, now_ms, limit, reminders and
-outlasting."""
+"""The query for due work: expired holds, events that have ended, and reminders.
+
+The columns are those of `DueItem`: organizer, event, registration, hold number, due time, and whether the
+item is a reminder. The parameters are:
+
+- $1: the partition.
+- $2: the time before which work is due.
+- $3: the current time, or NULL to use the server's clock.
+- $4: the maximum number of rows.
+- $5: whether to include reminders.
+- $6: whether to include holds that outlast their event.
+"""
 _CLOCK: Final = "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
 _HOLDS_AFTER: Final = "UNION ALL".join(
     f"""
@@ -94,6 +109,7 @@ WHERE r.status = '{status}' AND r.partition = $1 AND r.hold_deadline_ms > $2
 """
     for status in ("held", "confirmed")
 )
+"""The query for the holds in partition $1 that changed after time $2, as happens if a clock ran ahead."""
 _KEY_IDS_OF_PERSON: Final = """
 SELECT key_id FROM ledger.decisions
 WHERE person = $1 AND event = $2 AND "offset" < $3 AND key_id IS NOT NULL ORDER BY partition, "offset"

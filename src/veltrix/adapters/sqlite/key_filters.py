@@ -41,11 +41,13 @@ _KINDS_THAT_ASSIGN_HOLDER: Final = frozenset({"register", "transfer"})
 class KeyFilter:
     """A growing Bloom filter of strings that uses three to six bytes per key.
 
-    Each key sets four bits of one word. One lookup in several hundred is a false positive.
+    The low bits of a key's hash select a 32-bit word, and bits 48 to 59 select the pattern that is set in
+    that word. A full filter grows by adding a larger segment. One lookup in several hundred is a false
+    positive.
     """
 
     def __init__(self, expected: int) -> None:
-        self._segments: list[tuple[array[int], int]] = []
+        self._segments: list[tuple[array[int], int]] = []  # (words, bit mask for an index into them)
         self._free_capacity = self._capacity = 0
         self._grow(expected)
 
@@ -70,9 +72,10 @@ class KeyFilter:
         return False
 
     def _grow(self, extra_keys: int) -> None:
-        size = 1 << (min(extra_keys, limits.LEDGER_KEYS_REMEMBERED) * 3 // 4).bit_length()
-        self._segments.append((array("I", bytes(4 * size)), size - 1))
-        self._free_capacity = self._capacity = size * 4 // 3
+        """Add a segment with at least three words for every four keys, rounded up to a power of two."""
+        word_count = 1 << (min(extra_keys, limits.LEDGER_KEYS_REMEMBERED) * 3 // 4).bit_length()
+        self._segments.append((array("I", bytes(4 * word_count)), word_count - 1))
+        self._free_capacity = self._capacity = word_count * 4 // 3
 
 
 class LedgerKeyFilters:
@@ -108,7 +111,7 @@ class LedgerKeyFilters:
         possible_duplicates: list[str] = []
         for decision in decisions:
             if (
-                decision.original is None
+                decision.original is None  # not already recognized as a duplicate
                 and decision.command
                 and (self._commands.add(decision.command) or not self._loaded)
             ):

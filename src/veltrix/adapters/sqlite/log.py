@@ -30,7 +30,7 @@ from veltrix.ports.system import Clock
 PARTITION_SHIFT: Final = 48
 _OFFSET_MASK: Final = (1 << PARTITION_SHIFT) - 1
 
-KIND = DatabaseKind("log", 0x56_4C_54_01, 1, "log")
+KIND = DatabaseKind(name="log", application_id=0x56_4C_54_01, version=1, schema="log")
 
 _Row = tuple[int, int, bytearray, str, str]
 _INSERT = "INSERT INTO records (id, append_ms, value, trace, reply_to)"
@@ -66,6 +66,7 @@ class SqliteLog:
         self._clock = clock
         self._reader = database.connect()
         self._writer = None if database.read_only else Writer(database)
+        # A partition's tail has its next offset and a cache of its newest records.
         self._tails = [self._find_tail(partition) for partition in range(identity.partitions)]
         self._queue: deque[_Append] = deque()
         self._group: _Group | None = None

@@ -31,9 +31,12 @@ _PAGE: Final = "/console/invoices"
 _CHECKBOX_FIELDS: Final = ("receipts", "deductible")
 _FIELDS_BY_PART: Final = {
     "seller": ("name", "street", "postal_code", "city", "region", "country"),
+    # `registration` is the seller's entry in a register, such as a French SIREN.
     "tax": ("vat_id", "tax_number", "registration"),
+    # Whether to issue receipts instead of invoices, whether they show donations, and why no VAT is charged.
     "vat": ("receipts", "deductible", "exempt"),
     "note": ("note",),
+    # The additional details that German and French electronic invoices require.
     "xrechnung": ("contact", "phone", "email"),
     "france": ("late_penalty", "email"),
 }
@@ -70,7 +73,7 @@ class InvoiceSettingPages:
             return await _form(visitor, msgspec.structs.asdict(saved), part)
         return visitor.page(
             "invoices.html",
-            i=document_words(visitor, receipts=bool(saved and saved.receipts)),
+            i=document_words(visitor, receipts=bool(saved and saved.receipts)),  # the page's texts
             settings=list(_settings(visitor, saved)) if saved else [],
             warnings=await _warnings(visitor, saved) if saved and may_save else [],
             may_save=may_save,
@@ -84,7 +87,7 @@ class InvoiceSettingPages:
         saved = await invoice_details(visitor)
         part = fields.get("part", "")
         part = part if saved and part in _FIELDS_BY_PART else ""
-        body = msgspec.structs.asdict(saved or InvoiceDetails(""))
+        body = msgspec.structs.asdict(saved or InvoiceDetails(name=""))
         for name in _FIELDS_BY_PART.get(part, InvoiceDetails.__struct_fields__):
             body[name] = name in fields if name in _CHECKBOX_FIELDS else fields.get(name, "").strip()
         body["country"] = body["country"] or _country_of(body["vat_id"])
@@ -110,7 +113,7 @@ async def _vat_questions(visitor: Visitor, values: dict[str, Any]) -> list[str]:
     if not await _find_ticket_type(visitor, _has_vat, "draft", "open"):
         return ["receipts", "exempt"]
     has_exempt = await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
-    # `receipts` chooses plain receipts instead of invoices, and `exempt` is the reason for charging no VAT.
+    # Some tickets have VAT: show "receipts" only if it is checked, and "exempt" only if others have no VAT.
     return ["receipts"] * bool(values.get("receipts")) + ["exempt"] * bool(has_exempt)
 
 

@@ -1,7 +1,10 @@
-"""Converts the form of the Tickets page into a merge patch for the event.
+"""Converts the form of the console's Tickets page into a JSON merge patch for the event.
 
-The API replaces lists as a whole, so a patch resends unchanged entries. `categories` are ticket types, with
-one entry per price step.
+The form consists of rows, whose field names begin with a letter: `t` for ticket types, `x` for extras, `c`
+for access codes and `b` for batches of codes. In the API, ticket types and extras are `categories`, with one
+entry per price step (such as early-bird and regular).
+
+The API replaces lists as a whole, so a patch resends the unchanged entries of a changed list.
 """
 
 from __future__ import annotations
@@ -92,12 +95,14 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
     is_first_price = parser.has_prices and not any(ticket.may_cost for ticket in ticket_types(event))
     if parser.has_prices and (is_first_price or event.payment is None):
         body |= default_payment(event)
+    # Send only the fields that differ from the stored event.
     stored = msgspec.to_builtins(event)
     stored |= {
         _CODE_FIELD_BY_LETTER[letter]: [*map(code_request_body, existing)]
         for letter, existing in codes_of(event).items()
     }
     changed = {name: value for name, value in body.items() if value != stored.get(name)}
+    # Note at which form field each of the API's validation errors is to be shown.
     error_fields = {
         "/seats_per_registration": "seats_each",
         "/seats_per_person": "seats_person",
@@ -110,6 +115,7 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
         error_fields |= {
             f"/quantity_discounts/{index}/{name}": row.prefix + name for name in ("percent", "min_tickets")
         }
+    # Ask for confirmation if the public can buy tickets now, but could not after the change.
     is_public = event.status == "open" and not event.needs_access_code and _is_on_sale(stored, now_ms)
     if not is_public or _has_failure(changed) or _is_on_sale(body, now_ms):
         return Patch(changed, error_fields, is_first_price=is_first_price)

@@ -1,11 +1,11 @@
 """The rule for transferring tickets to another person, and for correcting the contact's e-mail address.
 
-Registrations and tickets have a holder version (`holder`), a counter that is part of their links and ticket
-codes. Both operations increment it, which invalidates the links and codes issued before. After a transfer,
-the previous holder keeps their order, that is, their charges, payments and invoices.
+For example, Ada gives her ticket to Bo. Her link and ticket code must stop working, so both contain a
+counter, the holder version (`holder`), which each transfer or correction increments. Ada keeps her "order":
+her charges, payments and invoices. Bo gets a new order for whatever he pays later.
 
-In stored fields, `seats` holds the tickets, `seat` is a ticket number, `box` is encrypted personal data, and
-`person` is the keyed hash that identifies a person.
+The `Transfer` command names the recipient by `person` (a keyed hash of the address) and `box` (the encrypted
+personal data). Its `seat` is the number of one ticket in `registration.seats`, or None for all tickets.
 """
 
 from __future__ import annotations
@@ -54,7 +54,10 @@ from veltrix.domain.rules.settlement import confirm_if_paid, is_paid_hold
 from veltrix.domain.rules_versions import Fix
 
 _FORMER_HOLDER_VERSION_BASE: Final = 1 << 30
-"""Corrected former holders get versions above this one, which no holder of the registration reaches."""
+"""The start of a separate range of holder versions, for former holders whose address is corrected.
+
+Their new link thus never has the same version as the link of a later holder.
+"""
 
 
 def transfer(context: Context, body: Transfer) -> StepResult:
@@ -65,6 +68,7 @@ def transfer(context: Context, body: Transfer) -> StepResult:
     ticket, because it has one price.
     """
     if body.corrects:
+        # `body.order` is set if the address is that of a former holder.
         return (
             _correct_address(context, body) if body.order is UNSET else _correct_former_holder(context, body)
         )
@@ -80,7 +84,7 @@ def transfer(context: Context, body: Transfer) -> StepResult:
         tickets = [
             ticket for ticket in tickets if ticket.number == body.seat and link_covers(context, ticket)
         ]
-    elif context.envelope.seat is not None:
+    elif context.envelope.seat is not None:  # the request came through a single ticket's link
         return refused(Refusal.UNKNOWN_SEAT, "a ticket's link passes on only that ticket; name its seat")
     if not tickets:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
@@ -144,6 +148,7 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         ticket if ticket.active else replace(ticket, ended_before_transfer=True) for ticket in after.seats
     )
     if after.account is not UNSET:
+        # The account has the charges and payments. Leave the old order with its buyer, and begin a new one.
         books = bookkeeper_of(after)
         order = order_of_holder(after, after.holder)
         former = FormerHolder(books.order, registration.holder, registration.person, registration.box)

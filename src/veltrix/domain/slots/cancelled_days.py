@@ -23,7 +23,11 @@ def with_lifted_day_limits(spec: EventSpec) -> EventSpec:
     remaining = {pool.key: pool for pool in spec.pools if pool.key not in cancelled}
 
     def with_raised_capacity(pool: PoolSpec) -> PoolSpec:
-        """Give the pool room for the largest other pool of each ticket type that uses it."""
+        """Make the day's pool large enough for every ticket that the other pools allow.
+
+        For example, Friday is limited to 80 people and then cancelled. Weekend tickets also use either
+        "stalls" (100 seats) or "balcony" (50), so Friday's capacity becomes 150.
+        """
         largest_pools = {
             max(other_pools, key=lambda other: other.capacity)
             for ticket_type in spec.categories

@@ -31,15 +31,13 @@ CHECKS: Final = (
     "out of order",
     "oversold",
     "unanswered",
-    "untold",
-    "untrue",
-    "unread",
+    "untold",  # missing or surplus mails
+    "untrue",  # pages that showed a wrong result
+    "unread",  # exports that failed, and so could not be verified
     NO_TICKET_CHECK,
     MONEY_CHECK,
 )
-"""The names of the checks. "untold" counts missing or surplus mails, "untrue" pages that showed a wrong
-result, and "unread" exports that failed and so could not be verified.
-"""
+"""The names of the checks."""
 _AFTER_RECOVERY_GOAL_S: Final = 5.0
 _STYLES: Final = {"PASS": "green", "SLOW": "yellow", "FAIL": "red"}
 BEGIN_MARKER: Final = "<!-- rehearsed: written by veltrix cluster rehearse -->"
@@ -67,11 +65,15 @@ class Result:
     longest_wait_s: float = 0.0
     after_recovery_s: float = 0.0
     stalled_events: int = 0
+    """The number of events whose decisions paused."""
     answered_after_s: float = 0.0
     """The time from removing the fault to the last decision."""
     ready_after_s: float = 0.0
+    """The time from removing the fault until the cluster was ready again."""
     people: int = 0
+    """The number of simulated people in the load."""
     buyers: int = 0
+    """The number of simulated people who pay online. Only long outages have them."""
     settled_after_s: float = 0.0
     """The time from removing the fault to the end of the check of the buyers' payments."""
     commands: int = 0
@@ -82,11 +84,14 @@ class Result:
     checks: dict[str, int] = field(default_factory=dict)
     """The number of violations, by check."""
     examples: tuple[str, ...] = ()
+    """Descriptions of the first few violations."""
     audit: str = ""
+    """The verdict of `veltrix audit` after the rehearsal."""
     audit_reason: str = ""
     victims: tuple[str, ...] = ()
     """The nodes that the fault hit."""
     evidence: tuple[str, ...] = ()
+    """Observations about the failover, such as which process took over partitions."""
     fenced: bool = True
     """Whether the fencing check passed and all nodes came back."""
     error: str = ""

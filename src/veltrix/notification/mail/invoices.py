@@ -19,13 +19,14 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     somebody who owes money.
     """
     registration, previous_holder = data.registration, data.previous_holder
+    # HANDED_OVER is the mail that confirms a ticket transfer to the person who gave the tickets away.
     if not registration.invoices or data.is_for_attendee or data.notice.kind == NoticeKind.HANDED_OVER:
         return []
     # After a ticket transfer, a previous holder gets only the invoices of their own purchase.
     order = order_of(registration) if previous_holder is None else previous_holder.order
     invoices = invoices_of(registration, order)
     kind = NoticeKind(data.notice.kind)
-    # `event_after` is set only if the change concerns the event itself.
+    # The mail was caused by a recorded change (fact), and not by a change of the event itself.
     announces_order_change = kind.spec.source is Source.FACT and data.fact.event_after is None
     attached = [
         invoice for invoice in invoices if invoice.version == registration.version and announces_order_change
@@ -35,8 +36,9 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
         (kind.spec.with_invoice or is_payment_reminder)
         and invoices
         and invoices[-1] not in attached
-        and not invoices[-1].cancels
+        and not invoices[-1].cancels  # the newest document is an invoice, not a cancellation
     ):
+        # Add the second newest document, if there is one and it is a cancellation.
         attached += [invoice for invoice in invoices[-2:-1] if invoice.cancels and invoice not in attached]
         attached.append(invoices[-1])
     return attached

@@ -1,5 +1,8 @@
-"""Distinguishes a sold-out occurrence from one whose last seats are only provisionally held by bookings
-(orders for several occurrences) that are still in progress or being released.
+"""Finds out whether a date of a series is really sold out, after it has refused a booking as full.
+
+A booking is an order for several dates, which gets all of them or none. It holds seats provisionally, and
+releases them if one date is full. For example, Ada holds the last seat on Monday, but is about to release it
+because Tuesday is full. Bo, who was just refused on Monday, should not be told that Monday is sold out.
 """
 
 from __future__ import annotations
@@ -42,7 +45,7 @@ class SeatContention:
             view
             for view in views
             if not _fits(view.event.spec, tickets[view.event.id], _free_seats(view))
-            or (view.event.id == refused and view.waiting)  # the waitlist comes first
+            or (view.event.id == refused and view.waiting)  # people on its waitlist get free seats first
         ]
         for view in full:
             spec, event = view.event.spec, view.event.id
@@ -61,19 +64,25 @@ class SeatContention:
     async def _count(self, initial_view: EventView) -> Counter[str]:
         """Count the free and provisionally held seats per pool.
 
-        The reads share no snapshot, so their order ensures that no seat is missed: a hold in `view` either
-        existed before the holds were listed, or has arrived since `initial_view`.
+        Bookings continue between the reads. No seat is missed, because a hold that occupies a seat in
+        `later_view` is found by one of two queries: the first lists existing holds, and the second those that
+        have arrived since `initial_view`, even if they are already released.
         """
         event = initial_view.event
         holds = await self._load_booking_registrations(Filter(event.id, _HELD), after=-1)
-        view = await self._queries.event(event.id) or initial_view
-        since = arrival_number(self._log_generation, initial_view.next_offset) - 1
-        holds |= await self._load_booking_registrations(Filter(event.id, _HELD_OR_RELEASED), since)
-        seats = _free_seats(view)
+        later_view = await self._queries.event(event.id) or initial_view
+        # A registration's arrival number is derived from the position of its command in the log.
+        last_earlier_arrival = arrival_number(self._log_generation, initial_view.next_offset) - 1
+        holds |= await self._load_booking_registrations(
+            Filter(event.id, _HELD_OR_RELEASED), last_earlier_arrival
+        )
+        seats = _free_seats(later_view)
         for hold in holds.values():
             booking = await self._bookings.get(event.organizer, hold.booking or "")
             if booking is not None and booking.value.stage in _PROVISIONAL_STAGES:
-                seats.update(_seats_by_pool(view.event.spec, [ticket.category for ticket in hold.seats]))
+                seats.update(
+                    _seats_by_pool(later_view.event.spec, [ticket.category for ticket in hold.seats])
+                )
         return seats
 
     async def _load_booking_registrations(self, selection: Filter, after: int) -> dict[str, Registration]:

@@ -16,33 +16,35 @@ _OLDEST_PAGE_S: Final = int(limits.EVENT_PAGE_FRESH_S) + limits.PAGE_SHARED_S + 
 
 
 class Countdown(NamedTuple):
-    """A countdown on a page.
-
-    With `adds_tickets`, the page must reload at zero to show new tickets. Without JavaScript it reloads after
-    `refresh_s`, which is early enough even for a cached page.
-    """
+    """A countdown on an event's page."""
 
     opens_ms: int
     title: str
     adds_tickets: bool
+    """Whether the page must reload at zero, to show tickets that were not on sale before."""
     refresh_s: int
+    """When the page reloads without JavaScript. This is early enough even if the page came from a cache."""
 
 
 def countdown_of(
     page_view: EventPageView, spec: EventSpec, fmt: Formatter, *, has_form: bool
 ) -> Countdown | None:
-    """Return the countdown to the opening of registration or, in the ticket step, to the next ticket sale."""
+    """Return the countdown to the opening of registration, or else to the next ticket type that goes on sale.
+
+    The latter is shown only shortly before that sale, and only if the page has no order form (`has_form`).
+    """
     opens_ms_by_type = {
         ticket_type.key: ticket_type.window.opens_ms
         for ticket_type in spec.categories
         if ticket_type.window is not None and ticket_type.window.opens_ms
     }
+    # (opening time, title) of each ticket type whose later sale the page announces in a note.
     upcoming_sales = sorted(
         (opens_ms_by_type[ticket.key], ticket.title)
         for ticket in page_view.tickets
         if ticket.offer is TicketTypeAvailability.LATER and ticket.note
     )
-    if page_view.opens:
+    if page_view.opens:  # the text that says when registration opens; empty once it has opened
         opens_ms = fmt.now_ms + page_view.opens_in_ms
         title = page_view.opens
     elif upcoming_sales and not has_form and upcoming_sales[0][0] - fmt.now_ms <= limits.TICKET_COUNTDOWN_MS:

@@ -1,8 +1,8 @@
-"""Tests that refunds and their mails go to the payer after a ticket transfer, and of the refund terms shown.
+"""Tests that after a ticket transfer, refunds and the mails about them go to the person who paid.
 
-Ada pays €25 through a simulated provider and transfers the ticket to Bo. `HALF_REFUND_TERMS` are refund terms
-of 50%. Version 10 of the decision rules did not record the payer, who then gets a separate, direct mail;
-`series_mails` lists those mails.
+Ada pays €25 through a simulated provider and transfers the ticket to Bo. Normally the regular refund notice
+reaches her. Version 10 of the business rules did not record the payer, so she gets a separate, direct mail
+instead. `series_mails` lists all direct mails as (recipient, subject, text), also outside a series.
 """
 
 import html

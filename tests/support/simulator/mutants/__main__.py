@@ -1,5 +1,7 @@
-"""`make mutants`: injects each deliberate bug, and checks that the simulator's intended invariant (law)
-detects it.
+"""`make mutants`: checks that the fault simulator detects deliberate bugs (mutants).
+
+For each mutant, a search runs the simulator with one seed after another, until the invariant ("law") that the
+bug should break is violated. A mutant marked as equivalent has no observable effect, and need not be found.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ from tests.support.simulator.mutants.matrix import MatrixError, failures_without
 from tests.support.simulator.mutants.search import KNOWN_SEEDS, Search, known_seeds
 
 OTHERS_SHOWN = 5
+"""How many violations of other invariants are printed if the intended invariant missed the bug."""
 
 
 def arguments() -> argparse.Namespace:
@@ -70,6 +73,7 @@ def _describe(search: Search) -> str:
 
 
 def _remember(search: Search) -> None:
+    """Record the seed that detected the bug, and drop the seeds of mutants that no longer exist."""
     if search.seed is not None and search.passed:
         seeds = known_seeds() | {search.mutant: search.seed}
         current = {name: seeds[name] for name in MUTANTS if name in seeds}
