@@ -67,7 +67,7 @@ def pass_ids(registration: Registration) -> tuple[str, ...]:
     return registration.id, *(pass_state(registration).booked_with or ())
 
 
-def _bought_ms(registration: Registration) -> int:
+def _pass_purchase_ms(registration: Registration) -> int:
     """Return when the pass was bought. Only a transferred pass stores that time itself."""
     return pass_state(registration).bought_ms or registration.decided_ms
 
@@ -92,7 +92,7 @@ def split_passes(spec: EventSpec, remaining: Registration, received: Registratio
         uses=moving_uses,
         more=state.more - staying_adjustment,
         until_ms=state.until_ms,
-        bought_ms=_bought_ms(remaining),
+        bought_ms=_pass_purchase_ms(remaining),
         booked_with=pass_ids(remaining)[: limits.FORMER_HOLDERS_MAX] if moving_uses else UNSET,
     )
     if remaining.card is not UNSET:
@@ -108,7 +108,7 @@ def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
     if state.until_ms is not UNSET:
         return state.until_ms
     months = max((terms.months for terms in pass_terms_of(spec, registration)), default=0)
-    purchase_date = _local_date(_bought_ms(registration), spec.time_zone)
+    purchase_date = _local_date(_pass_purchase_ms(registration), spec.time_zone)
     year, month_index = divmod(
         purchase_date.year * _MONTHS_PER_YEAR + purchase_date.month - 1 + months, _MONTHS_PER_YEAR
     )
@@ -123,14 +123,16 @@ def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]
         # With prorated prices, the buyer pays only for the days that remained at the purchase.
         remaining_days = spec.coming_days(bought_ms(registration)) if spec.prorated else ()
         return (remaining_days[0] if remaining_days else spec).starts_local, spec.ends_local
-    first_and_last_ms = (_bought_ms(registration), valid_until_ms(spec, registration) - 1)
+    first_and_last_ms = (_pass_purchase_ms(registration), valid_until_ms(spec, registration) - 1)
     first, last = (_local_date(at_ms, spec.time_zone).isoformat() for at_ms in first_and_last_ms)
     return first, last
 
 
 def withdrawal_ends_ms(spec: EventSpec, registration: Registration) -> int:
     """The end of the legal withdrawal period. If that is on a weekend, it moves to Monday."""
-    last = _local_date(_bought_ms(registration), spec.time_zone) + timedelta(days=limits.WITHDRAWAL_DAYS)
+    last = _local_date(_pass_purchase_ms(registration), spec.time_zone) + timedelta(
+        days=limits.WITHDRAWAL_DAYS
+    )
     if last.weekday() >= _SATURDAY:
         last += timedelta(days=_DAYS_PER_WEEK - last.weekday())
     return _end_of_day_ms(last, spec.time_zone)

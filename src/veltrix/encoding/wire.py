@@ -52,7 +52,7 @@ NUMBER_MAX: Final = 2**53 - 1
 PENDING_DRAW: Final = '"draw_pending":true'
 """Marks a pending draw in `encode_stored_spec`. User text cannot match, because its quotes are escaped."""
 
-_NUMBER_MAX_DIGITS: Final = 19
+_INT64_MAX_DIGITS: Final = 19
 _OPTIONAL_ID_FIELDS: Final = ("order", "payer", "payment")
 _COMMANDS_WITH_SPEC: Final = (CreateEvent, ChangeEvent)
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -487,7 +487,7 @@ def decode_fact(value: bytes) -> NumberedFact:
 
 
 def _parse_integer(text: str) -> int:
-    if not (text.isascii() and text.isdecimal() and len(text) <= _NUMBER_MAX_DIGITS):
+    if not (text.isascii() and text.isdecimal() and len(text) <= _INT64_MAX_DIGITS):
         raise ValueError(f"{text[:64]!r} is no number")
     return int(text)
 

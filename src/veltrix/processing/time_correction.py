@@ -65,7 +65,7 @@ class TimeCorrection:
     clock: Clock
     metrics: TimeMetrics
     _partitions: dict[int, _CorrectionState] = field(default_factory=dict)
-    _offset_ms: int | None = None
+    _clock_difference_ms: int | None = None
     """The wall clock minus the monotonic clock, at the last check."""
     _last_backward_jump: tuple[float, int] = (0.0, 0)
     """The last backward clock jump: the monotonic time until which it applies, and its size in ms."""
@@ -78,9 +78,15 @@ class TimeCorrection:
         """
         now_s = self.clock.monotonic_s()
         clock_difference_ms = self.clock.now_ms() - round(now_s * 1000)
-        if self._offset_ms is not None and self._offset_ms - clock_difference_ms > limits.TIME_BACK_MIN_MS:
-            self._last_backward_jump = now_s + limits.CLOCK_RETRY_S, self._offset_ms - clock_difference_ms
-        self._offset_ms = clock_difference_ms
+        if (
+            self._clock_difference_ms is not None
+            and self._clock_difference_ms - clock_difference_ms > limits.TIME_BACK_MIN_MS
+        ):
+            self._last_backward_jump = (
+                now_s + limits.CLOCK_RETRY_S,
+                self._clock_difference_ms - clock_difference_ms,
+            )
+        self._clock_difference_ms = clock_difference_ms
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Yield a diagnosis if log time was corrected within the last hour."""

@@ -125,7 +125,7 @@ _MONEY_REASONS: Final[dict[str | None, str]] = {
     DAY_REFUND: REFUND_DECIDED,
 }
 """Maps the reason of a fact about money to the coarser `reason` that the history shows."""
-_ENTRY_REASONS: Final[dict[EntryKind, str | UnsetType]] = {
+_REASON_BY_JOURNAL_ENTRY: Final[dict[EntryKind, str | UnsetType]] = {
     EntryKind.PAYMENT: UNSET,
     EntryKind.REFUND: REFUND,
     EntryKind.REFUND_FAILED: REFUND_FAILED,
@@ -321,7 +321,7 @@ def _money_reason(fact: Fact) -> str | UnsetType:
     kinds = {entry.kind for entry in fact.entries}
     if EntryKind.MOVE in kinds:
         return DATE_CHANGED
-    return next((reason for kind, reason in _ENTRY_REASONS.items() if kind in kinds), UNSET)
+    return next((reason for kind, reason in _REASON_BY_JOURNAL_ENTRY.items() if kind in kinds), UNSET)
 
 
 def _amount_minor(fact: Fact, paid_change_minor: int) -> int:

@@ -28,9 +28,11 @@ _HEADINGS: Final = {
     "y": "y posy positiony",
 }
 SEAT_FIELDS: Final = tuple(_HEADINGS)
-_FIELDS: Final = {layout_key(word): field for field, words in _HEADINGS.items() for word in words.split()}
+_FIELD_BY_HEADING: Final = {
+    layout_key(word): field for field, words in _HEADINGS.items() for word in words.split()
+}
 """The field of each heading. `layout_key` normalizes case and drops spaces and punctuation."""
-_NUMBER: Final = re.compile(r"(?:numbers?|num|nummer|numero|no|nr|label|name)$")
+_GENERIC_SUFFIX: Final = re.compile(r"(?:numbers?|num|nummer|numero|no|nr|label|name)$")
 """Matches a heading's generic ending, such as "number" in "Row number"."""
 _ROW_WORD: Final = re.compile(r"(\w+) #?(.+)")
 """Splits "Row A" or "Table #3" into the word and the name."""
@@ -54,13 +56,17 @@ def fields_of(headings: list[str]) -> list[str]:
     Only `section` may be assigned to several columns.
     """
     keys = [layout_key(heading) for heading in headings]
-    stems = [_NUMBER.sub("", key) for key in keys]
-    fields = [_FIELDS.get(stem) or _FIELDS.get(stem.removeprefix("seat"), "") for stem in stems]
+    stems = [_GENERIC_SUFFIX.sub("", key) for key in keys]
+    fields = [
+        _FIELD_BY_HEADING.get(stem) or _FIELD_BY_HEADING.get(stem.removeprefix("seat"), "") for stem in stems
+    ]
     if "rang" in stems and fields.count("row") > 1:  # a row in French, but a tier in German
         fields[stems.index("rang")] = "section"
     # A bare "Number" could be a line number, so it means the seat only if no other column gives seats.
     if any(fields) and not {"seat", "count"} & set(fields):
-        fields = ["seat" if _NUMBER.match(key) else field for key, field in zip(keys, fields, strict=True)]
+        fields = [
+            "seat" if _GENERIC_SUFFIX.match(key) else field for key, field in zip(keys, fields, strict=True)
+        ]
     if "seat" in fields:
         fields = ["" if field == "count" else field for field in fields]
     return [
@@ -72,7 +78,7 @@ def fields_of(headings: list[str]) -> list[str]:
 def row_name(text: str) -> str:
     """Normalize a row label: `Row A` becomes `A`, and `Table 3` becomes `#3`."""
     match = _ROW_WORD.fullmatch(text)
-    if match and (field := _FIELDS.get(layout_key(match[1]))) in ("row", "table"):
+    if match and (field := _FIELD_BY_HEADING.get(layout_key(match[1]))) in ("row", "table"):
         return table_name(match[2]) if field == "table" else match[2]
     return text
 

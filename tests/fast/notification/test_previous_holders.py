@@ -20,7 +20,7 @@ from veltrix.invoices.content import title_of
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 TICKET_OR_WHOLE_ORDER = pytest.mark.parametrize("way", ["seat", "all"])
-PAYER_REFUND_MAIL_TEXT = "What someone else paid is refunded to them."
+PAYER_REFUND_TEXT = "What someone else paid is refunded to them."
 
 
 async def buy_and_transfer(harness, way, paid_minor=4000, *, invoice=False):
@@ -98,9 +98,9 @@ async def test_payer_is_told_of_an_undecided_refund_and_holder_that_it_goes_to_t
         sent = await harness.mails()
         assert "Refund not decided yet: €40" in sent["ada"]
         assert link_in(sent["ada"]) == ada_link
-        assert PAYER_REFUND_MAIL_TEXT in sent["bo"]
-        assert PAYER_REFUND_MAIL_TEXT not in sent["ada"]
-        assert PAYER_REFUND_MAIL_TEXT in await harness.page("bo", bo_link)
+        assert PAYER_REFUND_TEXT in sent["bo"]
+        assert PAYER_REFUND_TEXT not in sent["ada"]
+        assert PAYER_REFUND_TEXT in await harness.page("bo", bo_link)
 
 
 @TICKET_OR_WHOLE_ORDER
@@ -160,12 +160,9 @@ async def test_transferred_pass_is_called_a_pass_and_is_refunded_to_the_payer():
         page = await harness.page("ada", ada_link)
         assert "2031" not in page
         assert "ickets" not in page  # "tickets" or "Tickets"
-        assert (
-            PAYER_REFUND_MAIL_TEXT
-            in (await harness.platform.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
-        )
+        assert PAYER_REFUND_TEXT in (await harness.platform.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
         await harness.platform.public.post(f"/r/{bo_link}/withdraw", data=BO | {"key": new_idempotency_key()})
-        assert PAYER_REFUND_MAIL_TEXT in (await harness.mails())["bo"]
+        assert PAYER_REFUND_TEXT in (await harness.mails())["bo"]
 
 
 async def request_my_tickets_mail(platform, person):

@@ -87,7 +87,7 @@ async def _task_channels(platform: RemotePlatform) -> None:
         await platform.api(CLUB, "PATCH", f"/v1/endpoints/{endpoint}", {"enabled": False})
 
 
-async def count_tasks(platform: RemotePlatform, organizer: str) -> None:
+async def refresh_stored_tasks(platform: RemotePlatform, organizer: str) -> None:
     """Refresh the stored tasks by listing them per event. One request for all events may run out of time."""
     for event in (await platform.api(organizer, "GET", "/v1/events?limit=100"))["items"]:
         await platform.api(organizer, "GET", f"/v1/tasks?event={event['id']}")

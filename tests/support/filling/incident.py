@@ -95,7 +95,7 @@ class Incident:
             MERCHANT, "owner", name="Olive Owner", email="olive@example.org", role="owner"
         )
         await self._api("PUT", "/v1/print-design", {"lists": {"signature": True}})
-        await self._api("PUT", self._path("print-design"), {"badges": {"logo": True}})
+        await self._api("PUT", self._concert_path("print-design"), {"badges": {"logo": True}})
         self._payer = await self._buy_online("Paula Payer")
         await self._add_to_wallet(self._payer)
         refunded = await platform.register_guest(self._concert, "Rita Refund", payment="transfer")
@@ -121,10 +121,10 @@ class Incident:
         *_, lost = (await self._api("GET", "/v1/unaccounted-payments"))["items"]
         await self._api("POST", f"/v1/unaccounted-payments/{lost['id']}/settle", {"action": "handled"})
         # Confirm that Rita's refund was not sent between backup and restore.
-        await self._api("POST", self._path("transfer-refunds/confirm"), {"sent": False})
+        await self._api("POST", self._concert_path("transfer-refunds/confirm"), {"sent": False})
         # Import a bank transfer that matches no order.
         statement = f"Date,Amount,Currency,Name,Purpose\n{datetime.now(UTC).date()},12.00,EUR,Kim,Tickets\n"
-        await self._api("POST", self._path("payments"), content=statement, content_type="text/csv")
+        await self._api("POST", self._concert_path("payments"), content=statement, content_type="text/csv")
         await self._api("POST", "/v1/mail-status/catch-ups")  # sends undelivered tickets
         await self._wait_for("/v1/jobs", kind="answers", status="done")  # deletes Pia's form answers
         await self._exceed_mailbox_limit()
@@ -194,11 +194,11 @@ class Incident:
         rows = "Name,Email\n" + "".join(
             f"Row {number},row{number}@\n" for number in range(limits.JOB_REPORT_ROWS + 1)
         )
-        upload = await self._api("POST", self._path("uploads"), content=rows, content_type="text/csv")
+        upload = await self._api("POST", self._concert_path("uploads"), content=rows, content_type="text/csv")
         column_mapping = {"columns": {"A": "name", "B": "email"}, "category": "seat"}
         await self.platform.wait_for_job(
             MERCHANT,
-            await self._api("POST", self._path(f"uploads/{upload['id']}/import"), column_mapping),
+            await self._api("POST", self._concert_path(f"uploads/{upload['id']}/import"), column_mapping),
         )
 
     async def _exceed_mailbox_limit(self) -> None:
@@ -226,9 +226,11 @@ class Incident:
     async def _queue_mails(self) -> None:
         """Queue order notifications, an organizer's message, and each kind of direct mail."""
         platform = self.platform
-        await self._api("POST", self._path("invitations"), {"addresses": "ines@example.org"})
+        await self._api("POST", self._concert_path("invitations"), {"addresses": "ines@example.org"})
         texts = {"en": {"subject": "Doors open early", "text": "Hello {{ name }}: {{ link }}"}}
-        await self._api("POST", self._path("messages"), {"to": {}, "texts": texts, "send": {"when": "now"}})
+        await self._api(
+            "POST", self._concert_path("messages"), {"to": {}, "texts": texts, "send": {"when": "now"}}
+        )
         for kind in ("event_invitation", "message"):  # first, because they are not queued behind a backlog
             await self._wait_for("/v1/notices", step_s=0, kind=kind)
         await platform.register_guest(self._concert, "Quentin Queued", payment="transfer", invoice=COMPANY)
@@ -264,7 +266,7 @@ class Incident:
 
         await self.platform.until(is_listed)
 
-    def _path(self, part: str) -> str:
+    def _concert_path(self, part: str) -> str:
         return f"/v1/events/{self._concert}/{part}"
 
     async def _api(self, method: str, path: str, body: Any = None, **options: Any) -> Any:

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.drand import PUBLIC_KEY
-from tests.support.filling.announcements import CLUB, count_tasks, create_announcement_samples
+from tests.support.filling.announcements import CLUB, create_announcement_samples, refresh_stored_tasks
 from tests.support.filling.beacon_draw import finish_beacon_draw, open_beacon_draw
 from tests.support.filling.changed_plans import change_plans
 from tests.support.filling.fill import fill
@@ -106,7 +106,7 @@ async def populate(
         platform.record_example(MERCHANT, payout=payout.id)
     for organizer in ORGANIZERS:
         platform.examples += [example async for example in listed_examples(platform, organizer)]
-        await count_tasks(platform, organizer)  # refreshes the organizer's stored to-do list
+        await refresh_stored_tasks(platform, organizer)  # refreshes the organizer's stored to-do list
     operations = get_operations(await platform.api("", "GET", "/openapi.json"))
     # Plan requests ("questions") for each operation, with every example that fits its parameters.
     platform.recorded_requests += questions_for(operations, platform.examples)

@@ -16,7 +16,7 @@ from contextlib import asynccontextmanager, closing
 from pathlib import Path
 from unittest.mock import patch
 
-from tests.support.filling.announcements import count_tasks
+from tests.support.filling.announcements import refresh_stored_tasks
 from tests.support.filling.incident import HISTORY_MS, Incident
 from tests.support.filling.money import MERCHANT
 from tests.support.filling.platform import RemotePlatform
@@ -135,7 +135,7 @@ async def _play(
         platform.reconnect(connect)
         await incident.after_restore(mail_server)
         platform.examples += [example async for example in listed_examples(platform, MERCHANT)]
-        await count_tasks(platform, MERCHANT)
+        await refresh_stored_tasks(platform, MERCHANT)
         operations = get_operations(await platform.api("", "GET", "/openapi.json"))
     del operations["/v1/events/{event}/plan"]  # later versions ignore this benchmark
     # Add the GET requests whose responses later versions must reproduce.

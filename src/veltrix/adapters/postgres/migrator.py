@@ -22,7 +22,7 @@ from veltrix.ports.errors import Unavailable
 _ADVISORY_LOCK_ID: Final = 0x56_4C_54_52_4C_4F_43_4B  # version 0.1.0 takes the same advisory lock
 _MIGRATION_LOCK_TIMEOUT_S: Final = 600
 """How long to wait for another process that is migrating."""
-_TABLE_S: Final = 2
+_TABLE_LOCK_TIMEOUT_S: Final = 2
 """Lock timeout for a table. It is short, because other sessions queue behind us. The migration is retried."""
 _TRIES: Final = 30
 _PAUSE_S: Final = 1.0
@@ -92,7 +92,7 @@ async def migrate(settings: PostgresSettings, *, vault: bool) -> list[str]:
                 f"another process has been migrating the database {settings.database} for "
                 f"{_MIGRATION_LOCK_TIMEOUT_S} s; wait for it, or end it"
             ) from None
-        await connection.execute(f"SET lock_timeout = '{_TABLE_S}s'")
+        await connection.execute(f"SET lock_timeout = '{_TABLE_LOCK_TIMEOUT_S}s'")
         return await _apply_with_retries(connection, settings.database, vault=vault)
     except Exception as error:
         raise port_error(error, writing=True) or error from error

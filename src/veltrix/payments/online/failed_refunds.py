@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.payments.online.holdings import HoldingLookup, PaymentShare
+from veltrix.payments.online.holdings import PaymentShare, PaymentShareLookup
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord
 from veltrix.payments.online.refunds_legacy import LegacyFailures, is_failure_recorded, still_owed_minor
 from veltrix.payments.online.unresolved_refunds import UnresolvedRefundIndex
@@ -56,7 +56,7 @@ class FailedRefund:
 
 class FailedRefunds:
     def __init__(
-        self, holdings: HoldingLookup, legacy: LegacyFailures, unresolved: UnresolvedRefundIndex
+        self, holdings: PaymentShareLookup, legacy: LegacyFailures, unresolved: UnresolvedRefundIndex
     ) -> None:
         self.holdings = holdings
         self.legacy = legacy

@@ -49,7 +49,7 @@ class PaymentShare:
         return refund_id in self.refunds and self.refunds[refund_id].status is status
 
 
-def holding_of(event: Event, registration: Registration, payment_id: str) -> PaymentShare:
+def payment_share_of(event: Event, registration: Registration, payment_id: str) -> PaymentShare:
     """Return the registration's share of the payment, which is empty if it has none of the money."""
     statement = statement_of(event, registration)
     line = next((line for line in statement.payments if line.payment.id == payment_id), None)
@@ -67,14 +67,14 @@ def holding_of(event: Event, registration: Registration, payment_id: str) -> Pay
     return PaymentShare(event, registration, line, {refund.id: refund for refund in statement.refunds})
 
 
-class HoldingLookup:
+class PaymentShareLookup:
     def __init__(self, queries: Queries, event_cache: EventCache) -> None:
         self._queries = queries
         self._event_cache = event_cache
 
     async def load(self, registration_id: str, payment_id: str) -> PaymentShare | None:
         registration = await self._queries.registration(registration_id)
-        return None if registration is None else await self._holding(registration, payment_id)
+        return None if registration is None else await self._share(registration, payment_id)
 
     async def find_all(
         self, payment_id: str, bought: Iterable[Registration], known_ids: Iterable[str]
@@ -83,7 +83,7 @@ class HoldingLookup:
 
         Starts from the registrations in `bought` and `known_ids`, and follows their transfers and rebookings.
         """
-        shares = {registration.id: await self._holding(registration, payment_id) for registration in bought}
+        shares = {registration.id: await self._share(registration, payment_id) for registration in bought}
         pending = [*known_ids, *_successor_ids(shares.values())]
         # Each round follows the tickets through one more transfer or rebooking, up to a limit.
         for _ in range(limits.PASSED_ON_FOLLOWED):
@@ -99,8 +99,10 @@ class HoldingLookup:
             pending = _successor_ids(loaded)
         return shares
 
-    async def _holding(self, registration: Registration, payment_id: str) -> PaymentShare:
-        return holding_of((await self._event_cache.find(registration.event)).event, registration, payment_id)
+    async def _share(self, registration: Registration, payment_id: str) -> PaymentShare:
+        return payment_share_of(
+            (await self._event_cache.find(registration.event)).event, registration, payment_id
+        )
 
 
 def _successor_ids(shares: Iterable[PaymentShare]) -> list[str]:

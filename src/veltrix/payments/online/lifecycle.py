@@ -42,7 +42,7 @@ from veltrix.payments.online.books.reversals import reverse_test_payment
 from veltrix.payments.online.books.statements import ProviderStatements
 from veltrix.payments.online.checkout_validity import CheckoutValidity
 from veltrix.payments.online.failed_refunds import FailedRefunds
-from veltrix.payments.online.holdings import PaymentShare, holding_of
+from veltrix.payments.online.holdings import PaymentShare, payment_share_of
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.poll_schedule import next_poll_ms
 from veltrix.payments.online.problems import PaymentProblemIndex
@@ -761,7 +761,7 @@ class OnlinePayments:
         """Return the holdings for which a payment may be too late, following transfers if cancelled."""
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is not EventStatus.CANCELLED:
-            return [holding_of(event, registration, payment_id)]
+            return [payment_share_of(event, registration, payment_id)]
         return list((await self.failures.holdings.find_all(payment_id, [registration], ())).values())
 
     async def _close(self, record: Record[PaymentRecord], problem: str = "") -> Record[PaymentRecord]:

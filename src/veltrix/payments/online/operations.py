@@ -23,7 +23,7 @@ from veltrix.payments.online.accounts import SecretCheck, StoredProviderAccount
 from veltrix.payments.online.check.operations import AccountChecks
 from veltrix.payments.online.check.steps import CHECK_PAYMENT_PREFIX
 from veltrix.payments.online.failed_refunds import FailedRefund
-from veltrix.payments.online.holdings import holding_of
+from veltrix.payments.online.holdings import payment_share_of
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.payer import payer_of
 from veltrix.payments.online.purchases import open_checkout_of
@@ -342,7 +342,7 @@ class OnlinePaymentOperations:
         organizer = access.cached_event.event.organizer
         registration = access.registration
         record = await self._payments.records.get(organizer, body.payment)
-        holding = holding_of(access.cached_event.event, registration, body.payment)
+        holding = payment_share_of(access.cached_event.event, registration, body.payment)
         if record is None or not (
             holding.line.held_minor or registration.id in {record.value.registration, *record.value.versions}
         ):

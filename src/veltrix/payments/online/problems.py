@@ -23,7 +23,7 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import if_decided, statement_of
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.failed_refunds import FailedRefund, FailedRefunds
-from veltrix.payments.online.holdings import holding_of
+from veltrix.payments.online.holdings import payment_share_of
 from veltrix.payments.online.records import PaymentRecord, Submit
 from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.ports.registration import Ports
@@ -86,9 +86,9 @@ class UnsendableMoney:
         unsendable_minor = 0
         for stuck in stuck_payments:
             # The part of the refund that would go back through this payment.
-            owed_minor = holding_of(event, with_refund, stuck.record.id).line.owed_minor
+            owed_minor = payment_share_of(event, with_refund, stuck.record.id).line.owed_minor
             if percent:
-                owed_minor -= holding_of(event, registration, stuck.record.id).line.owed_minor
+                owed_minor -= payment_share_of(event, registration, stuck.record.id).line.owed_minor
             # A failed refund is already owed, so only a full refund includes it.
             failed_minor = 0 if percent else min(owed_minor, stuck.failed_minor)
             is_charged_back = stuck.record.value.is_charged_back(owed_minor - failed_minor)
@@ -203,7 +203,7 @@ class PaymentProblemIndex:
                 continue
             if (record := await self._payments.get(event.organizer, line.payment.reference)) is None:
                 continue
-            share = holding_of(event, registration, record.id)
+            share = payment_share_of(event, registration, record.id)
             owed_minor = sum(
                 failure.owed_minor
                 for failure in await self._failures.for_payment(record, {registration.id: share})
@@ -296,7 +296,7 @@ class PaymentProblemIndex:
             if decided is None or decided.decision.outcome is not Outcome.ACCEPTED:
                 return False
             updated = draft.value.note_decision(decided) or registration
-            failure.holding = holding_of(failure.holding.event, updated, draft.id)
+            failure.holding = payment_share_of(failure.holding.event, updated, draft.id)
         returned = replace_fields(refund, amount_minor=amount_minor, seen=True)
         await self._refunds.notify_payer(draft, returned, failure.holding)
         return True

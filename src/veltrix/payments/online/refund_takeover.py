@@ -22,7 +22,7 @@ from veltrix.domain.commands import Command, QuestionPayment
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import if_cancelled
 from veltrix.observability.logging import get_logger
-from veltrix.payments.online.holdings import PaymentShare, holding_of
+from veltrix.payments.online.holdings import PaymentShare, payment_share_of
 from veltrix.payments.online.records import (
     ACCEPTED_REFUND_STATES,
     PART_SEPARATOR,
@@ -249,7 +249,9 @@ class RefundTakeover:
                 return False
             refund.recorded = decided.decision.outcome is Outcome.ACCEPTED
             registration = draft.value.note_decision(decided) or registration
-        is_sending = holding_of(event, registration, draft.id).has_refund(refund.id, RefundStatus.SENDING)
+        is_sending = payment_share_of(event, registration, draft.id).has_refund(
+            refund.id, RefundStatus.SENDING
+        )
         if refund.recorded and is_sending and not refund.awaits_balance:
             end = replace(end_command(draft, refund, registration, RefundStatus.SENT), announced=True)
             if (decided := await self._submit(draft, end, f"{refund.id}/{end.status}")) is None:
@@ -308,7 +310,9 @@ def _available_amounts(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], 
             cancelled = if_cancelled(
                 event, registration, {ticket.number for ticket in registration.active_tickets()}, at_ms
             )
-            refundable_minor = max(free_minor, holding_of(event, cancelled, line.payment.id).line.owed_minor)
+            refundable_minor = max(
+                free_minor, payment_share_of(event, cancelled, line.payment.id).line.owed_minor
+            )
         available[registration_id, 0] = free_minor
         available[registration_id, 1] = refundable_minor - free_minor
         available[registration_id, 2] = holding.unsent_minor - refundable_minor

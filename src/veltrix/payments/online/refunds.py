@@ -32,7 +32,7 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.failed_refunds import FailedRefunds
-from veltrix.payments.online.holdings import PaymentShare, holding_of
+from veltrix.payments.online.holdings import PaymentShare, payment_share_of
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.records import (
     ACCEPTED_REFUND_STATES,
@@ -133,33 +133,33 @@ class OnlineRefundProcessor:
         """
         draft = Record(deepcopy(record.value), record.document)
         if _are_outdated(shares, draft.value):
-            return await self._store(draft, _RETRY_DELAY_MS) or record, False
+            return await self._save_and_schedule(draft, _RETRY_DELAY_MS) or record, False
         resume_from_accounts(draft, shares)
         # The shares show what is owed only if no refund is unsent or still to be read from the provider.
-        can_finish = may_send and not _requested(draft.value) and not draft.value.refunds_unread
+        can_finish = may_send and not _unsent_refunds(draft.value) and not draft.value.refunds_unread
         if can_finish and (owed := await self._owed_after_failures(draft, shares)) is not None:
             if self._should_wait_to_combine(draft.value, shares, owed):
-                return await self._store(draft, limits.REFUND_GATHER_MS) or record, False
+                return await self._save_and_schedule(draft, limits.REFUND_GATHER_MS) or record, False
             if added_count := self._request_owed(draft, shares, owed):
-                if (stored := await self._store(draft, due_in_ms=0)) is None:
+                if (stored := await self._save_and_schedule(draft, due_in_ms=0)) is None:
                     return record, False
                 record = stored
                 draft = Record(deepcopy(stored.value), stored.document)
-                can_finish = len(_requested(draft.value)) == added_count  # none has failed at once
+                can_finish = len(_unsent_refunds(draft.value)) == added_count  # none has failed at once
         else:
             can_finish = False
         if (due_in_ms := await self._sync(draft, shares, account, may_cancel=may_send)) is not None:
-            return await self._store(draft, due_in_ms) or record, False
-        for parts in _requested_orders(draft.value).values() if may_send else ():
+            return await self._save_and_schedule(draft, due_in_ms) or record, False
+        for parts in _unsent_refunds_by_order(draft.value).values() if may_send else ():
             await self._send(draft, parts, shares, account)
             can_finish = can_finish and all(refund.state in ACCEPTED_REFUND_STATES for refund in parts)
         if not can_finish:
             now_ms = self._clock.now_ms()
             waits_ms = [
-                max(_RETRY_DELAY_MS, refund.not_before_ms - now_ms) for refund in _requested(draft.value)
+                max(_RETRY_DELAY_MS, refund.not_before_ms - now_ms) for refund in _unsent_refunds(draft.value)
             ]
-            return await self._store(draft, min(waits_ms, default=0)) or record, False
-        stored = record if draft.value == record.value else await self._store(draft, _LEASE_MS)
+            return await self._save_and_schedule(draft, min(waits_ms, default=0)) or record, False
+        stored = record if draft.value == record.value else await self._save_and_schedule(draft, _LEASE_MS)
         return stored or record, stored is not None
 
     async def schedule_poll(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
@@ -175,7 +175,9 @@ class OnlineRefundProcessor:
         except PortError as error:  # the refund goes on without its mail
             _log.warning("payer_not_told", refund=refund.id, error=str(error))
 
-    async def _store(self, draft: Record[PaymentRecord], due_in_ms: int) -> Record[PaymentRecord] | None:
+    async def _save_and_schedule(
+        self, draft: Record[PaymentRecord], due_in_ms: int
+    ) -> Record[PaymentRecord] | None:
         """Save the record and make it due after `due_in_ms` (0: at once).
 
         Returns None on a write conflict.
@@ -228,12 +230,12 @@ class OnlineRefundProcessor:
                 account.credentials, payment.reference, payment.currency
             )
         except Rejected as error:
-            if not _requested(payment):
+            if not _unsent_refunds(payment):
                 raise
             refusal = ProviderRefund("", RefundState.FAILED, str(error))
-            for parts in _requested_orders(payment).values():
+            for parts in _unsent_refunds_by_order(payment).values():
                 await self._send(draft, parts, shares, account, refusal)
-            return _RETRY_DELAY_MS if _requested(payment) else 0
+            return _RETRY_DELAY_MS if _unsent_refunds(payment) else 0
         if may_cancel and payment.is_overdrawn:
             provider_refunds = [
                 await self._cancel_if_waiting(draft, account, remote) for remote in provider_refunds
@@ -275,10 +277,10 @@ class OnlineRefundProcessor:
             remote = by_id.get(refund.provider_id) if refund.state in ACCEPTED_REFUND_STATES else None
             if remote and not await self._record_result(draft, refund, shares[refund.registration], remote):
                 return False
-        for order_id, parts in _requested_orders(draft.value).items():
+        for order_id, parts in _unsent_refunds_by_order(draft.value).items():
             if ordered := by_order.get((order_id, draft.value.ordered_minor(order_id))):
                 await self._send(draft, parts, shares, account, ordered)
-                if order_id in _requested_orders(draft.value):
+                if order_id in _unsent_refunds_by_order(draft.value):
                     return False
         return True
 
@@ -337,7 +339,7 @@ class OnlineRefundProcessor:
             if is_charged_back:
                 refund.state, refund.detail = RefundState.FAILED, _CHARGED_BACK
         if _may_combine(payment, shares, owed):
-            _combine(_requested(payment))
+            _combine(_unsent_refunds(payment))
         return len(ids)
 
     async def _send(
@@ -431,7 +433,7 @@ class OnlineRefundProcessor:
             refund.nothing_owed, refund.seen = is_by_organizer, not is_by_organizer
             refund.is_unannounced = is_by_organizer
             return None
-        return _holding_after(draft, share, decided)
+        return _share_after(draft, share, decided)
 
     async def _record_result(
         self,
@@ -459,7 +461,7 @@ class OnlineRefundProcessor:
             decided = await self._submit(draft, command, f"{refund.id}/{status}")
             if decided is None:
                 return False
-            share = _holding_after(draft, share, decided)
+            share = _share_after(draft, share, decided)
             if has_failed and refund.reason is RefundReason.DECIDED:
                 refund.nothing_owed = not (share.line.owed_minor or share.line.undecided_minor)
         should_notify = (has_failed and not is_charged_back) or (
@@ -474,13 +476,13 @@ class OnlineRefundProcessor:
         return True
 
 
-def _requested(payment: PaymentRecord) -> list[OnlineRefund]:
+def _unsent_refunds(payment: PaymentRecord) -> list[OnlineRefund]:
     return [refund for refund in payment.refunds if refund.state is RefundState.REQUESTED]
 
 
-def _requested_orders(payment: PaymentRecord) -> dict[str, list[OnlineRefund]]:
+def _unsent_refunds_by_order(payment: PaymentRecord) -> dict[str, list[OnlineRefund]]:
     orders: dict[str, list[OnlineRefund]] = {}
-    for refund in _requested(payment):
+    for refund in _unsent_refunds(payment):
         orders.setdefault(refund.order_id, []).append(refund)
     return orders
 
@@ -509,11 +511,9 @@ def _are_outdated(shares: Mapping[str, PaymentShare], payment: PaymentRecord) ->
     )
 
 
-def _holding_after(
-    draft: Record[PaymentRecord], share: PaymentShare, decided: DecidedCommand
-) -> PaymentShare:
+def _share_after(draft: Record[PaymentRecord], share: PaymentShare, decided: DecidedCommand) -> PaymentShare:
     after = draft.value.note_decision(decided)
-    return share if after is None else holding_of(share.event, after, draft.id)
+    return share if after is None else payment_share_of(share.event, after, draft.id)
 
 
 def _is_announced(payment: PaymentRecord, refund: OnlineRefund) -> bool:

@@ -22,7 +22,7 @@ from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.money.orders import refund_id
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome
-from veltrix.payments.online.holdings import HoldingLookup, PaymentShare
+from veltrix.payments.online.holdings import PaymentShare, PaymentShareLookup
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord, Submit, payment_command_id
 from veltrix.payments.online.refund_commands import begin_command, end_command
 from veltrix.records.bookings import RebookingRecord
@@ -36,7 +36,7 @@ class LegacyFailures:
         self,
         event_cache: EventCache,
         gateway: CommandGateway,
-        holdings: HoldingLookup,
+        holdings: PaymentShareLookup,
         rebookings: RecordStore[RebookingRecord],
         submit: Submit,
     ) -> None:

@@ -17,7 +17,7 @@ from veltrix.payments.online.throttle import ProviderThrottle
 from veltrix.ports.system import Clock
 from veltrix.records.store import Record
 
-_Step = Callable[[Record[PaymentRecord]], Awaitable[Record[PaymentRecord]]]
+_PaymentUpdate = Callable[[Record[PaymentRecord]], Awaitable[Record[PaymentRecord]]]
 
 
 class RequestedPolls:
@@ -26,8 +26,8 @@ class RequestedPolls:
         clock: Clock,
         work: DueWork[PaymentRecord],
         throttle_of: Callable[[str], ProviderThrottle],
-        advance: _Step,
-        reload: _Step,
+        advance: _PaymentUpdate,
+        reload: _PaymentUpdate,
     ) -> None:
         self._clock = clock
         self._work = work

@@ -54,7 +54,7 @@ class RelatedRegistrations:
         current holder, who may be a different person.
         """
         contacts = []
-        for registration_id in dict.fromkeys(await self._ids(buyer)):
+        for registration_id in dict.fromkeys(await self._related_ids(buyer)):
             related = await self._queries.registration(registration_id)
             if related is None or related.id == buyer.registration.id:
                 continue
@@ -66,7 +66,7 @@ class RelatedRegistrations:
                 contacts.append(contact)
         return contacts
 
-    async def _ids(self, buyer: BuyerContact) -> list[str]:
+    async def _related_ids(self, buyer: BuyerContact) -> list[str]:
         """Return the ids of the related registrations, possibly with duplicates and the buyer's own."""
         registration = buyer.registration
         event = (await self._event_cache.find(registration.event)).event

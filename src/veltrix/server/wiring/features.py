@@ -49,7 +49,7 @@ from veltrix.payments.bank.refund_files import RefundFiles
 from veltrix.payments.bank.refund_list import BankRefundList
 from veltrix.payments.online.books.statements import ProviderStatements
 from veltrix.payments.online.failed_refunds import FailedRefunds
-from veltrix.payments.online.holdings import HoldingLookup
+from veltrix.payments.online.holdings import PaymentShareLookup
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.purchases import Purchases
@@ -612,7 +612,7 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
         base.booked_occurrences,
         mails.bookings,
     )
-    holdings = HoldingLookup(base.ports.queries, base.event_cache)
+    holdings = PaymentShareLookup(base.ports.queries, base.event_cache)
     rebookings = rebooking_records(base.ports.documents, base.signer, base.ports.entropy)
     legacy = LegacyFailures(base.event_cache, base.submitter.gateway, holdings, rebookings, purchases.submit)
     test_mode_cleanup = TestModeCleanup(records, base.stores.practice, purchases.submit, base.ports.clock)

@@ -129,7 +129,7 @@ def site_handlers(
             pages,
             features.online_payments.purchases,
         ).build_view,
-        "by_transfer": _reservations(base, features).transfer_path,
+        "by_transfer": _reservations(base, features).bank_transfer_checkout_path,
         "companion_tickets": companions.tickets,
         "unreached": bounced_attendees.bounced_attendees,
         "refund_failed": refunds.refund_failed,

@@ -132,7 +132,7 @@ class Reservations:
         selection = self._selection(order, event.spec, code)
         return ReservationNotice(self._token(order), link, len(order.tickets()), selection)
 
-    async def transfer_path(self, request: HttpRequest, access: RegistrationAccess) -> str:
+    async def bank_transfer_checkout_path(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """Return the path at which this browser can reorder the same tickets by bank transfer, or "" if
         that is not possible.
         """

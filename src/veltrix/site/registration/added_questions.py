@@ -37,7 +37,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
 
 _Addition = AddTicket | ChooseAddOn | Move
 """The commands that can make new questions apply. `Move` changes a ticket's type."""
-_PREFIX: Final = "s0.q."
+_ANSWER_FIELD_PREFIX: Final = "s0.q."
 """The dialog names its fields as the checkout does for the first ticket's ("s0") questions ("q")."""
 
 
@@ -162,7 +162,9 @@ class AddedQuestions:
             link=access.link,
             category=event.spec.ticket_type(type_key),
             action=name,
-            sent={field: value for field, value in values.items() if not field.startswith(_PREFIX)},
+            sent={
+                field: value for field, value in values.items() if not field.startswith(_ANSWER_FIELD_PREFIX)
+            },
             values=values,
             errors=faults_by_field(problem, fmt.language),
             problem=problem and problem.body(fmt.language, request.trace_id),
@@ -175,7 +177,7 @@ def _validated_answers(
     access: RegistrationAccess, form: Form, values: Mapping[str, str], language: str
 ) -> SeatChange:
     """The submitted answers, with a placeholder for the ticket's number. Raises `Problem`."""
-    answers = parse_form_answers(values, _PREFIX, form.questions, QuestionScope.SEAT, language)
+    answers = parse_form_answers(values, _ANSWER_FIELD_PREFIX, form.questions, QuestionScope.SEAT, language)
     try:
         body = msgspec.convert({"seats": [{"number": 1, "answers": answers}]}, ChangeBody)
     except msgspec.ValidationError as error:

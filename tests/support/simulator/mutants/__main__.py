@@ -41,20 +41,20 @@ def main() -> int:
     names = options.names or list(MUTANTS)
     searches = list[Search]()
     with ThreadPoolExecutor(options.jobs) as pool:
-        for result in pool.map(lambda name: _try(name, options), names):
+        for result in pool.map(lambda name: _search_or_error(name, options), names):
             if isinstance(result, MatrixError):
                 console.print(f"ERROR {result}")
                 continue
             console.print(_describe(result))
             searches.append(result)
-            _remember(result)
+            _save_detecting_seed(result)
     failures = list(failures_without_bugs(searches))
     passed = sum(search.passed for search in searches)
     console.print(*failures, f"{passed} of {len(names)} bugs are found by their law or equivalent.", sep="\n")
     return int(passed < len(names) or bool(failures))
 
 
-def _try(name: str, options: argparse.Namespace) -> Search | MatrixError:
+def _search_or_error(name: str, options: argparse.Namespace) -> Search | MatrixError:
     try:
         return look_for(name, options.first, options.most)
     except MatrixError as error:
@@ -72,7 +72,7 @@ def _describe(search: Search) -> str:
     return f'{head}: not found by the law "{mutant.breaks}"{others}'
 
 
-def _remember(search: Search) -> None:
+def _save_detecting_seed(search: Search) -> None:
     """Record the seed that detected the bug, and drop the seeds of mutants that no longer exist."""
     if search.seed is not None and search.passed:
         seeds = known_seeds() | {search.mutant: search.seed}

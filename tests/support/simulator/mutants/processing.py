@@ -15,8 +15,8 @@ _PROCESSOR = "veltrix.processing.processor"
 _RELAY = "veltrix.processing.relay"
 _BATCH = "veltrix.processing.batch"
 _TICKER = "veltrix.processing.ticker"
-_COMMITS = "        await self.ledger.commit(outcome.changes)\n"
-_STATE = """        self.state = PartitionState(
+_COMMIT_SOURCE = "        await self.ledger.commit(outcome.changes)\n"
+_NEW_STATE_SOURCE = """        self.state = PartitionState(
             self.partition,
             identity.generation,
             head.next_offset,
@@ -34,8 +34,8 @@ MUTANTS = (
         patches=(
             Patch(
                 _PROCESSOR,
-                _STATE,
-                "        stale = self.state\n" + _STATE + "        if stale is not None:\n"
+                _NEW_STATE_SOURCE,
+                "        stale = self.state\n" + _NEW_STATE_SOURCE + "        if stale is not None:\n"
                 "            self.state.events = stale.events\n",
             ),
         ),
@@ -48,9 +48,9 @@ MUTANTS = (
         patches=(
             Patch(
                 _PROCESSOR,
-                _COMMITS,
+                _COMMIT_SOURCE,
                 "        for reply_to, replies in outcome.replies.items():\n"
-                "            self.replies.send(reply_to, replies)\n" + _COMMITS,
+                "            self.replies.send(reply_to, replies)\n" + _COMMIT_SOURCE,
             ),
         ),
         complaint="was answered, decided is",
@@ -61,9 +61,10 @@ MUTANTS = (
         patches=(
             Patch(
                 _PROCESSOR,
-                _COMMITS,
+                _COMMIT_SOURCE,
                 "        await self.relay.feed.publish(\n"
-                "            self.partition, outcome.changes.facts, outcome.changes.new_offset)\n" + _COMMITS,
+                "            self.partition, outcome.changes.facts, outcome.changes.new_offset)\n"
+                + _COMMIT_SOURCE,
             ),
         ),
         complaint="was published, .* are committed",
@@ -107,7 +108,7 @@ MUTANTS = (
         patches=(
             Patch(
                 _PROCESSOR,
-                _COMMITS,
+                _COMMIT_SOURCE,
                 "        try:\n"
                 "            await self.ledger.commit(outcome.changes)\n"
                 "        except OutcomeUnknown:\n"

@@ -211,7 +211,7 @@ async def test_upgrade_gives_up_with_a_remedy_while_a_table_is_locked(
     monkeypatch.setattr(
         migrator, "sql_files", lambda *, vault: replace(files, migrations=(*files.migrations, step))
     )
-    monkeypatch.setattr(migrator, "_TABLE_S", 0.05)
+    monkeypatch.setattr(migrator, "_TABLE_LOCK_TIMEOUT_S", 0.05)
     monkeypatch.setattr(migrator, "_PAUSE_S", 0)
     async with superuser(postgres_server, old_database.database) as admin, admin.transaction():
         await admin.execute("LOCK TABLE ledger.events IN ACCESS SHARE MODE")

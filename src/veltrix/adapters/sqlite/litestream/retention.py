@@ -36,7 +36,7 @@ def expire(replica: Replica, running: Session) -> None:
         return
     if sessions_before_cutoff := [session for session in sessions if session.started_ms < cutoff_s * 1000]:
         sessions = sessions[sessions.index(sessions_before_cutoff[-1]) :]
-        _expire_uploads(replica.litestream(sessions[0]), cutoff_s)
+        _expire_database_files(replica.litestream(sessions[0]), cutoff_s)
     # Markers must go before their data, or a restore could choose a half-deleted session. Restores read the
     # markers of the last storage, and a marker's name sorts after its folder's, so both loops run backwards.
     for storage in reversed(replica.storages):
@@ -47,10 +47,10 @@ def expire(replica: Replica, running: Session) -> None:
     if Session() in sessions_before_cutoff[:-1]:
         for name, file in replica.files.items():
             file.storage.remove(name)
-    _expire_files(replica, cutoff_s)
+    _expire_user_files(replica, cutoff_s)
 
 
-def _expire_uploads(litestream: Litestream, cutoff_s: float) -> None:
+def _expire_database_files(litestream: Litestream, cutoff_s: float) -> None:
     """Delete the Litestream files that the last snapshot before the cutoff makes redundant.
 
     Each file covers a range of transactions, and higher levels merge the files of level 0. The level 0 file
@@ -69,7 +69,7 @@ def _expire_uploads(litestream: Litestream, cutoff_s: float) -> None:
                     database.storage.remove(database.path_of(upload))
 
 
-def _expire_files(replica: Replica, cutoff_s: float) -> None:
+def _expire_user_files(replica: Replica, cutoff_s: float) -> None:
     """Remove users' files from the replica one retention period after their deletion was noticed."""
     state_file = replica.directory / _DELETED_FILES
     previously_noticed_s = json.loads(state_file.read_bytes()) if state_file.exists() else {}
