@@ -74,7 +74,14 @@ class DateBefore(msgspec.Struct):
 
 
 class Person(msgspec.Struct, omit_defaults=True):
-    """The personal data of a command. `attendees` and `seat_answers` have an entry for each seat."""
+    """The personal data of a command. `attendees` and `seat_answers` have an entry for each seat.
+
+    `quiet`: send no confirmation mail. `listed`: one mail for the whole booking is sent instead.
+    `of_contact`: the ticket was transferred to this person by the contact of its registration, not by its
+    attendee. After a rebooking, `instead_of` is the original occurrence and `entry` the calendar entry that
+    moves to this one. `decline_note` is what the organizer wrote when declining the application.
+    `combined` is the hash of a mailbox that was beyond its limit, and got a combined mail instead.
+    """
 
     name: str
     email: str
@@ -85,22 +92,12 @@ class Person(msgspec.Struct, omit_defaults=True):
     metadata: dict[str, str] = {}
     consents: list[Consent] = []
     quiet: bool = False
-    """Whether to send no confirmation mail."""
     listed: bool = False
-    """Whether one mail for a booking of several dates replaces this date's confirmation."""
     entry: EntryBefore | None = None
-    """After a rebooking, the calendar entry that moves to the new date."""
     of_contact: bool = False
-    """Whether this person got the ticket from its registration's contact, rather than from its attendee."""
     instead_of: DateBefore | None = None
-    """After a rebooking, the original date."""
     decline_note: str = ""
-    """What the organizer wrote when declining the application."""
     combined: str = ""
-    """The hash of the person's mailbox, if it had received too many mails.
-
-    Such a mailbox gets one combined mail with a link to its tickets, instead of a mail for each order.
-    """
 
     def calendar_uid_and_sequence(self, registration: str, sequence: int) -> tuple[str, int]:
         """The UID and SEQUENCE of the person's calendar entry, after the fact with this sequence number."""

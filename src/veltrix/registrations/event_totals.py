@@ -30,45 +30,45 @@ class EventTotals:
         self._registrations_by_hour: Counter[int] = Counter()
         self._tickets_by_hour: Counter[int] = Counter()
 
-    def add(self, registration: Registration, statement: Statement | None, times: int = 1) -> None:
+    def add(self, registration: Registration, statement: Statement | None, sign: int = 1) -> None:
         """Add a registration to the totals, or subtract it if `sign` is -1.
 
         `statement` has the amounts that the registration owes and has paid, if it has payment terms.
         A term that is multiplied by a condition counts only if the condition holds.
         """
         counts = self._counts
-        counts["registrations"][registration.status.value] += times
+        counts["registrations"][registration.status.value] += sign
         hour = registration.decided_ms // HOUR_MS
         is_held_or_confirmed = registration.status in SEATED
-        self._registrations_by_hour[hour] += times
+        self._registrations_by_hour[hour] += sign
         if registration.status in ACTIVE:
             for ticket_type in {ticket.category for ticket in registration.seats if ticket.active}:
-                counts["with_ticket"][ticket_type] += times
+                counts["with_ticket"][ticket_type] += sign
         for ticket in registration.seats:
             # `has_place` excludes cancelled tickets, and add-ons that are on their own waitlist.
             if ticket.has_place and (
                 is_held_or_confirmed or registration.status is RegistrationStatus.WAITLISTED
             ):
-                counts["taken" if is_held_or_confirmed else "waiting"][ticket.category] += times
-                self._tickets_by_hour[hour] += times * (is_held_or_confirmed and ticket.admits)
-                counts["checked_in"][ticket.category] += times * (ticket.checked_in_ms is not None)
+                counts["taken" if is_held_or_confirmed else "waiting"][ticket.category] += sign
+                self._tickets_by_hour[hour] += sign * (is_held_or_confirmed and ticket.admits)
+                counts["checked_in"][ticket.category] += sign * (ticket.checked_in_ms is not None)
             elif ticket.active and is_held_or_confirmed:
                 # An add-on is waitlisted, although its order has seats.
-                counts["waiting"][ticket.category] += times
+                counts["waiting"][ticket.category] += sign
             elif ticket.active and registration.status is RegistrationStatus.ENTERED:
                 # The ticket is requested in a lottery that has not been drawn yet.
-                counts["entered"][ticket.category] += times
+                counts["entered"][ticket.category] += sign
         payment, deadline_ms = registration.payment, registration.hold_deadline_ms
         # Count awaited bank transfers by the hour of their deadline, unless a payment awaits review.
         if deadline_ms and payment and payment.method is PaymentMethod.TRANSFER and not payment.questions:
-            counts["transfer_hours"][str(deadline_ms // HOUR_MS)] += times
+            counts["transfer_hours"][str(deadline_ms // HOUR_MS)] += sign
         if statement is not None:
             # The number of orders that have seats and are not free.
-            counts["money"]["priced"] += times * (is_held_or_confirmed and registration.has_price())
-            self._add_money(statement, times)
+            counts["money"]["priced"] += sign * (is_held_or_confirmed and registration.has_price())
+            self._add_money(statement, sign)
             if registration.is_test_mode:
-                counts["practice"]["tickets"] += times * is_held_or_confirmed * len(registration.tickets())
-                counts["practice"]["paid"] += times * sum(line.held_minor for line in statement.payments)
+                counts["practice"]["tickets"] += sign * is_held_or_confirmed * len(registration.tickets())
+                counts["practice"]["paid"] += sign * sum(line.held_minor for line in statement.payments)
 
     def _add_money(self, statement: Statement, sign: int) -> None:
         money = self._counts["money"]

@@ -318,7 +318,7 @@ class PeopleIndex:
         for entry in index.entries.values() if fact.kind is FactKind.EVENT_CANCELLED else ():
             if PaymentState.DUE in entry.payment_states:
                 # Subtract the old amounts, then count the registration again.
-                index.totals.add(entry.registration, entry.statement, times=-1)
+                index.totals.add(entry.registration, entry.statement, sign=-1)
                 index.add_to_totals(entry)
 
     def _apply_erasure(self, event: str, index: _EventIndex, numbered: NumberedFact) -> None:
@@ -333,7 +333,7 @@ class PeopleIndex:
             registration = entry.registration
             if person == registration.person or any(ticket.person == person for ticket in registration.seats):
                 if entry.report_answers is not None:
-                    index.report.add(registration, entry.report_answers, times=-1)
+                    index.report.add(registration, entry.report_answers, sign=-1)
                     index.report.add(registration, ())
                     entry.report_answers = ()
                 entry.text, entry.codes, entry.answers, entry.metadata = "", "", (), ()
@@ -355,9 +355,9 @@ class PeopleIndex:
             previous = index.entries.get(registration.id)
             if previous is None or previous.registration.version <= registration.version:
                 if previous is not None:
-                    index.totals.add(previous.registration, previous.statement, times=-1)
+                    index.totals.add(previous.registration, previous.statement, sign=-1)
                     if previous.report_answers is not None:
-                        index.report.add(previous.registration, previous.report_answers, times=-1)
+                        index.report.add(previous.registration, previous.report_answers, sign=-1)
                 if registration.status is RegistrationStatus.DELETED:
                     index.entries.pop(registration.id, None)
                     index.movements = None
