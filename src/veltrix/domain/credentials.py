@@ -1,10 +1,14 @@
 """Creates and verifies the signed tokens in links, ticket codes and receipts. Tokens are never stored.
 
-Each token is `prefix + base32(payload | tag)`. The 80-bit tag is an HMAC-SHA256 of the payload, its purpose
-and the holder version (`holder`). The holder version is a counter stored with the registration; each ticket
-transfer raises it, which invalidates all older tokens. Most tokens are therefore parsed first (`read_*`) and
-verified after a lookup (`verify_*`). `seat` is a ticket's number. Base32 (RFC 4648) in one letter case lets
-people read tokens aloud.
+Each token is `prefix + base32(payload + tag)`, where the tag is an HMAC-SHA256 cut to 80 bits. Base32 in one
+letter case lets people read tokens aloud.
+
+A link must stop working when Ada transfers her ticket to Ben. Her registration therefore stores a counter,
+the holder version (`holder`), which each transfer raises. The tag covers this counter, but the token does not
+contain it. So callers parse a token (`read_*`), look up the current holder version, and then check the tag
+(`verify_*`). Tokens that need no lookup are verified by `read_*` itself.
+
+Throughout, `seat` is a ticket's number within its event.
 """
 
 from __future__ import annotations
@@ -29,6 +33,7 @@ _BLOCK_BYTES: Final = 64
 """The block size of SHA-256, to which HMAC pads its key."""
 TICKET_PREFIX: Final = "T1"
 _TICKET_NUMBER_CHARS: Final = 7
+"""Seven Base32 letters hold 35 bits, which cover the four bytes of a ticket number."""
 RECEIPT_PREFIX: Final = "d1"
 UNSUBSCRIBE_PREFIX: Final = "u1"
 BOUNCE_PREFIX: Final = "b1"
@@ -52,7 +57,7 @@ class TicketLink(NamedTuple):
 
 
 _BY_CONTACT_BIT: Final = 1 << 31
-"""An unused bit of an offer's expiry time, which stores `by_contact`."""
+"""The top bit of an offer's four expiry bytes. No real expiry reaches it, so it stores `by_contact`."""
 
 
 class Offer(NamedTuple):
@@ -64,7 +69,7 @@ class Offer(NamedTuple):
     """The expiry time, in hours since the epoch."""
     tag: bytes
     by_contact: bool = False
-    """Whether the registration's contact made the offer, rather than the ticket's attendee."""
+    """Whether the person who registered made the offer, rather than the attendee named on the ticket."""
 
 
 class Preview(NamedTuple):
@@ -90,7 +95,7 @@ class TicketCode(NamedTuple):
 
 
 class Receipt(NamedTuple):
-    """The content of a verified receipt: the command and its position in the log."""
+    """The content of a verified receipt: the id of a queued request and its position in the command log."""
 
     command: str
     partition: int
@@ -161,7 +166,6 @@ class Signer:
 
     __slots__ = (
         "_bounces",
-        "_choices",
         "_invitations",
         "_links",
         "_mail_codes",
@@ -170,22 +174,23 @@ class Signer:
         "_payers",
         "_previews",
         "_receipts",
-        "_seat_links",
+        "_ticket_links",
         "_tickets",
+        "_unsubscribes",
         "secret",
     )  # fmt: skip
 
     def __init__(self, secret: bytes) -> None:
         self.secret = secret
         self._links = _TagSigner(secret, b"link")
-        self._seat_links = _TagSigner(secret, b"seat link")
+        self._ticket_links = _TagSigner(secret, b"seat link")
         self._order_links = _TagSigner(secret, b"order link")
         self._mail_codes = _TagSigner(secret, b"mail code")
         self._offers = _TagSigner(secret, b"offer")
         self._previews = _TagSigner(secret, b"preview")
         self._tickets = _TagSigner(secret, b"ticket")
         self._receipts = _TagSigner(secret, b"receipt")
-        self._choices = _TagSigner(secret, b"choice")
+        self._unsubscribes = _TagSigner(secret, b"choice")
         self._bounces = _TagSigner(secret, b"bounce")
         self._payers = _TagSigner(secret, b"payer")
         self._invitations = _TagSigner(secret, b"invitation")
@@ -213,7 +218,7 @@ class Signer:
     def ticket_link(self, registration: str, seat: int, holder: int) -> str:
         """Return the private link of ticket number `seat`, for that ticket's holder version."""
         raw = id_bytes(registration) + seat.to_bytes(4, "big")
-        return TICKET_LINK_PREFIX + _encode(raw + self._seat_links.sign(raw, holder)).lower()
+        return TICKET_LINK_PREFIX + _encode(raw + self._ticket_links.sign(raw, holder)).lower()
 
     def read_ticket_link(self, text: str) -> TicketLink | None:
         """Parse a ticket link; None if it is malformed."""
@@ -226,7 +231,7 @@ class Signer:
     def verify_ticket_link(self, link: TicketLink, holder: int) -> bool:
         """Whether the link belongs to the ticket's current holder."""
         raw = id_bytes(link.registration) + link.seat.to_bytes(4, "big")
-        return hmac.compare_digest(link.tag, self._seat_links.sign(raw, holder))
+        return hmac.compare_digest(link.tag, self._ticket_links.sign(raw, holder))
 
     def order_link(self, registration: str, holder: int) -> str:
         """Return the link for a former holder who has transferred the registration.
@@ -267,15 +272,15 @@ class Signer:
         raw = _decode(text, OFFER_PREFIX, _ID_BYTES + 8 + _TAG_BYTES)
         if raw is None:
             return None
-        seat, until_h = raw[_ID_BYTES : _ID_BYTES + 4], raw[_ID_BYTES + 4 : _ID_BYTES + 8]
+        number_bytes, expiry_bytes = raw[_ID_BYTES : _ID_BYTES + 4], raw[_ID_BYTES + 4 : _ID_BYTES + 8]
         registration = REGISTRATION + raw[:_ID_BYTES].hex()
-        number, hours = int.from_bytes(seat, "big"), int.from_bytes(until_h, "big")
+        number, flagged_hours = int.from_bytes(number_bytes, "big"), int.from_bytes(expiry_bytes, "big")
         return Offer(
             registration,
             number,
-            hours % _BY_CONTACT_BIT,
+            flagged_hours % _BY_CONTACT_BIT,
             raw[-_TAG_BYTES:],
-            by_contact=hours >= _BY_CONTACT_BIT,
+            by_contact=flagged_hours >= _BY_CONTACT_BIT,
         )
 
     def verify_offer(self, offer: Offer, holders: tuple[int, int]) -> bool:
@@ -313,8 +318,10 @@ class Signer:
         return hmac.compare_digest(preview.tag, self._previews.sign(id_bytes(preview.event), number))
 
     def invitation(self, event: str, number: int, person: str) -> str:
-        """The link of an invitation. It is bound to the hash of the address, because a restore can give its
-        number to somebody else."""
+        """Return the link of an invitation. `person` is the hash of the invitee's e-mail address.
+
+        The tag covers `person`, because after a restore from backup somebody else may get the same `number`.
+        """
         raw = id_bytes(event) + number.to_bytes(4, "big")
         return INVITATION_PREFIX + _encode(raw + self._invitations.sign(raw + person.encode())).lower()
 
@@ -360,7 +367,7 @@ class Signer:
         return hmac.compare_digest(ticket.tag, self._tickets.sign(payload, holder))
 
     def receipt(self, command: str, partition: int, offset: int) -> str:
-        """The receipt for an appended command. Whoever has it may read the decision."""
+        """Return the token with which a client fetches the outcome of a request queued in the command log."""
         raw = id_bytes(command) + partition.to_bytes(2, "big") + offset.to_bytes(8, "big")
         return RECEIPT_PREFIX + _encode(raw + self._receipts.sign(raw)).lower()
 
@@ -382,7 +389,7 @@ class Signer:
         raw = bytes.fromhex(address)
         return (
             UNSUBSCRIBE_PREFIX
-            + _encode(raw + self._choices.sign(raw + _unsubscribe_scope(organizer, category))).lower()
+            + _encode(raw + self._unsubscribes.sign(raw + _unsubscribe_scope(organizer, category))).lower()
         )
 
     def read_unsubscribe_token(self, text: str, organizer: str, category: str) -> str | None:
@@ -391,7 +398,7 @@ class Signer:
         if raw is None:
             return None
         address, tag = raw[:_ID_BYTES], raw[_ID_BYTES:]
-        expected_tag = self._choices.sign(address + _unsubscribe_scope(organizer, category))
+        expected_tag = self._unsubscribes.sign(address + _unsubscribe_scope(organizer, category))
         return address.hex() if hmac.compare_digest(tag, expected_tag) else None
 
     def bounce_token(self, notice: str) -> str:

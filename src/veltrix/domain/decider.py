@@ -1,12 +1,12 @@
-"""Decides commands: `judge` accepts or refuses one command from a partition of the command log.
+"""Accepts or refuses the commands in one partition of the command log. `judge` is the entry point.
 
-The result is a decision and its facts, the recorded changes that `evolve` applies to the partition's state.
-Each partition uses a numbered version of the business rules, so that replaying its log gives the same
-results.
+Suppose Ada cancels her ticket while Ben is on the waitlist. `judge` calls the handler ("step") for `Cancel`,
+which only reads the state and returns a fact: Ada's registration is cancelled. `evolve` applies that fact to
+the state. A seat is now free, so a second fact promotes Ben. The caller gets both facts to store, and one
+`Decision`, which says that the command was accepted.
 
-A decision runs these steps: waitlist promotions and refunds of cancelled days that are still due, the command
-itself, and promotions into the seats that the command freed. A step only reads the state and returns facts or
-a refusal, so after an exception the state is as the last applied fact left it.
+Replaying a log must give the same results. Time therefore comes from the log's timestamps (`log_time`), and a
+partition keeps its numbered version of the business rules until an `AdoptRules` command changes it.
 """
 
 from __future__ import annotations
@@ -129,7 +129,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     """Decide the command at `offset` and apply its facts to `state`.
 
     Everything that `collect_needs` lists for the command must be loaded. Raises `RulesUnknown` for an
-    unsupported rules version. Any other exception is a bug, and its record is quarantined.
+    unsupported rules version. Any other exception is a bug; the caller then sets the record aside.
     """
     rules_version = state.rules_version
     rules = RULES.get(rules_version)
@@ -154,34 +154,34 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     ):
         event = None  # for this organizer, events of others do not exist
     max_promotions = rules.limits.PROMOTIONS_PER_DECISION
+    # Overdue promotions come first, so that a newcomer cannot take a seat that is due to the waitlist.
     prior_facts = _promote(rules, state, event, now_ms, max_promotions, offering=False)
-    remaining = max_promotions - len(prior_facts)
+    promotions_left = max_promotions - len(prior_facts)
     if event is not None and (event.event.spec.days or event.event.moves.rescheduled_ms):
         prior_facts += _decide_preceding(rules, state, event, envelope, offset, now_ms)
-    decided = _decide(step, state, event, envelope, offset, now_ms)
-    # whether to offer free seats to the waitlist
-    offering = isinstance(envelope.body, ContinuePromotions)
-    for fact in decided.facts:
+    result = _decide(step, state, event, envelope, offset, now_ms)
+    offering = isinstance(envelope.body, ContinuePromotions)  # whether to offer free seats to the waitlist
+    for fact in result.facts:
         _apply(rules, state, event, fact, now_ms)
         offering = offering or fact.kind in PROMOTION_TRIGGERS
-    while decided.then is not None:  # a follow-up step that needs the facts applied so far
-        follow_up = decided.then()
+    while result.then is not None:  # a follow-up step that needs the facts applied so far
+        follow_up = result.then()
         for fact in follow_up.facts:
             _apply(rules, state, event, fact, now_ms)
-        decided = StepResult(decided.facts + follow_up.facts, decided.refusal, decided.detail, follow_up.then)
-    promoted = _promote(rules, state, event, now_ms, remaining, offering=True) if offering else []
-    facts = [*prior_facts, *decided.facts, *promoted]
+        result = StepResult(result.facts + follow_up.facts, result.refusal, result.detail, follow_up.then)
+    promoted = _promote(rules, state, event, now_ms, promotions_left, offering=True) if offering else []
+    facts = [*prior_facts, *result.facts, *promoted]
     assert len(facts) <= limits.FACTS_PER_DECISION, "a decision is bounded"
-    decision = _first_decision(state.partition, rules_version, envelope, offset, now_ms, decided)
+    decision = _first_decision(state.partition, rules_version, envelope, offset, now_ms, result)
     if facts:
         decision.facts, decision.first_seq = len(facts), state.next_seq
-        if decided.facts:
+        if result.facts:
             decision.own_seq = state.next_seq + len(prior_facts)
         state.next_seq += len(facts)
     state.decided[envelope.id] = decision
     _advance(state, offset, now_ms)
     is_unfinished = event is not None and (
-        (len(promoted) == remaining and _can_promote(state, event, now_ms, offering=offering))
+        (len(promoted) == promotions_left and _can_promote(state, event, now_ms, offering=offering))
         or is_drawing(event.event, now_ms)
     )
     return Judgement(decision, facts, is_unfinished)
@@ -237,10 +237,10 @@ def _decide(
     by_registrant = envelope.actor is Actor.REGISTRANT
     arrival = arrival_number(state.generation, offset)
     context = Context(state, cast(EventState, event), envelope, arrival, now_ms, by_registrant)
-    decided = step(context, envelope.body)
+    result = step(context, envelope.body)
     # A verifiable draw (ticket lottery) refuses decisions that would change its locked entries.
     draw = None if event is None else event.event.spec.draw
-    return guard_entries(context, decided) if draw is not None and draw.proves_winners else decided
+    return guard_entries(context, result) if draw is not None and draw.proves_winners else result
 
 
 def _decide_preceding(
@@ -278,37 +278,41 @@ def _needs_no_event(envelope: Envelope) -> bool:
 
 
 def _first_decision(
-    partition: int, rules_version: int, envelope: Envelope, offset: int, now_ms: int, decided: StepResult
+    partition: int, rules_version: int, envelope: Envelope, offset: int, now_ms: int, result: StepResult
 ) -> Decision:
-    """Build the decision for a command seen for the first time. The caller adds the fact sequence numbers."""
+    """Build the decision for a command seen for the first time. The caller adds the fact sequence numbers.
+
+    The decision's subject is the id of the registration concerned or, if there is none, of the event.
+    """
     body = envelope.body
-    first_fact = decided.facts[0] if decided.facts else None
-    if decided.refusal is None:
+    first_fact = result.facts[0] if result.facts else None
+    if result.refusal is None:
         payload = getattr(body, "box", None)
         key_id = None if payload is None else payload.key_id
     else:
         key_id = unused_keys(envelope)
-    if type(body) is AttributeKey and decided.refusal is None:
+    if type(body) is AttributeKey and result.refusal is None:
         key_id = body.key_id
     if first_fact is None:
         subject = getattr(body, "registration", "") or envelope.event
     elif first_fact.registration is not None:
         subject = first_fact.registration.id
-        second_fact = decided.facts[min(1, len(decided.facts) - 1)]
+        second_fact = result.facts[min(1, len(result.facts) - 1)]
         if second_fact.kind is FactKind.REGISTRATION_RECEIVED and second_fact.registration is not None:
-            subject = second_fact.registration.id  # lets the ledger find the recipient's new registration
+            # A transferred ticket became a new registration, which its recipient must be able to find.
+            subject = second_fact.registration.id
     else:
         subject = first_fact.event
     return Decision(  # positional arguments take half the time, and every command gets a decision
         partition,
         offset,
-        Outcome.ACCEPTED if decided.refusal is None else Outcome.REFUSED,
+        Outcome.ACCEPTED if result.refusal is None else Outcome.REFUSED,
         now_ms,
         rules_version,
         envelope.id,
         KIND_OF[type(body)],
-        decided.refusal,
-        decided.detail,
+        result.refusal,
+        result.detail,
         envelope.organizer,
         envelope.event or (first_fact.event if first_fact is not None else ""),
         subject,
@@ -321,7 +325,11 @@ def _first_decision(
 def _duplicate_decision(
     state: PartitionState, envelope: Envelope, offset: int, now_ms: int, original: Decision
 ) -> Decision:
-    """Build the decision for a command id that was already decided as `original`."""
+    """Build the decision for a command id that was already decided as `original`.
+
+    The id derives from the client's idempotency key. The same request body (`fingerprint`) means a retry;
+    another body means that the client reused its idempotency key.
+    """
     is_same_request = original.fingerprint == envelope.fingerprint
     key_id = unused_keys(envelope)
     if (
@@ -348,7 +356,11 @@ def _duplicate_decision(
 
 
 def unused_keys(envelope: Envelope) -> str | None:
-    """Return the encryption key ids of a command that was not accepted, joined by `KEY_SEPARATOR`."""
+    """Return the encryption key ids of a command that was not accepted, joined by `KEY_SEPARATOR`.
+
+    Each command's personal data (`box`) has its own key. No registration will refer to these keys, so the
+    decision lists them for later destruction.
+    """
     if envelope.box is None:
         return None
     keys = [envelope.box.key_id]
@@ -371,7 +383,7 @@ def _promote(
 ) -> list[Fact]:
     """Apply and return up to `limit` facts that promote waitlisted orders.
 
-    `event.settled` remembers that the last attempt found nothing. `offering` forces a new attempt, because
+    `is_waitlist_checked` means that the last attempt found nothing. `offering` forces a new attempt, because
     seats were freed or the waitlist changed.
     """
     if event is None or not event.waiting.parties or not limit:

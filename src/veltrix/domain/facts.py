@@ -1,9 +1,9 @@
 """Facts, the recorded results of deciding commands (domain events). Only facts change state.
 
-A fact about a registration contains the registration's whole new state. So `evolve` just replaces the old
-state, consumers need no history, and the database row is a copy of the last fact. The string constants below
-are values of `Fact.reason`. A notice is a message sent because of a fact, and an entry is a registration's
-participation in a draw (ticket lottery).
+For example, when an organizer approves Ada's application, the fact has the kind `REGISTRATION_CONFIRMED`, the
+reason `APPROVED`, and her registration's whole new state. Consumers therefore need no history, and the
+database row is a copy of the last fact. Kind and reason together determine which message ("notice") Ada gets,
+if any. The string constants below are the values of `Fact.reason`.
 """
 
 from __future__ import annotations
@@ -94,6 +94,8 @@ class FactKind(StrEnum):
     """One day was rescheduled; `reason` is its key."""
     EVENT_DAY_CANCELLED = "event.day_cancelled"
     """One day is cancelled; `reason` is its key."""
+    # A draw is a ticket lottery, and an entry is a registration that takes part. To prove fairness, the list
+    # of entries is published first, and then ranked by a later round of a public randomness beacon.
     REGISTRATION_UNVERIFIED = "registration.unverified"
     """Somebody asked to enter a draw, and has yet to confirm their address."""
     REGISTRATION_ENTERED = "registration.entered"
@@ -129,7 +131,7 @@ DRAWN: Final = "drawn"
 """The reason why an entry is confirmed, held or waitlisted."""
 
 SILENT_CHANGE: Final = "silent"
-"""A marker in an event's list of changed fields: the organizer chose not to notify attendees."""
+"""The reason of `EVENT_CHANGED` lists the changed fields. This marker in it means: notify nobody."""
 DRAW_TIME_CHANGED: Final = "draw.closes_at"
 """A marker added to `draw` in an event's list of changed fields if the draw's closing time has moved."""
 
@@ -201,7 +203,8 @@ PAYMENT_REVERSED: Final = "mistaken"
 """The reason of a payment fact that reverses a payment recorded by mistake."""
 
 DATE_CHANGED: Final = "date_changed"
-"""The reason of changes caused by a rebooking, or made to several occurrences at once.
+"""The reason of changes caused by rebooking within an event series, or made to several of its occurrences at
+once.
 
 The contact gets a single notice about all of them.
 """
@@ -298,6 +301,7 @@ class Fact:
     seat: int | None = None
     """A ticket's number. If `restored_ms` is set, it is the event's next ticket number."""
     person: str | None = None
+    """The keyed hash of the e-mail address of the person concerned."""
     previous: Registration | None = None
     """The registration before the change. A transfer sets it, so that both people can be notified."""
     reason: str | None = None
@@ -307,8 +311,9 @@ class Fact:
     """Up to `limits.SKIPPED_SHOWN` waitlisted orders that a promotion skipped, one for each party size."""
     rules_version: int | None = None
     charges: tuple[Charge, ...] = ()
-    """The charges that this fact adds to the bookkeeping journal, along with its `entries`."""
+    """The charges that this fact adds to the bookkeeping journal."""
     entries: tuple[Entry, ...] = ()
+    """The movements of money that this fact adds to the journal. They are unrelated to a draw's entries."""
     restored_ms: int | None = None
     device: str | None = None
     """The door device or API key that took or returned the money of `entries` at the door."""

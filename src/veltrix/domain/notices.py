@@ -1,18 +1,15 @@
 """Decides which notices (mails) a fact causes, and who gets them. A fact is a recorded change.
 
-A fact about a registration concerns its contact, and each attendee with their own encrypted data (`box`):
-attendees registered with their own address, and recipients of a single transferred ticket. Attendees whom the
-contact only named get no notices. A person who is both contact and attendee gets the contact's notice. A fact
-about an event can cause a fan-out, a notice to the event's whole audience.
+Ada registers herself and Ben, so she is the registration's contact. There are three kinds of audience:
 
-After a ticket transfer, notices about money still go to the payer, and invoices to the buyer. A previous
-holder gets one notice whenever a fact's journal entries change their payments, refunds or fees
-(`buyer_notices`). Cancelling an event writes no entries, so its fan-out includes previous holders.
+- `addressees`: when the registration changes, Ada is notified. Ben hears about his ticket only if it has his
+  own address, which is stored encrypted in the ticket's `box`.
+- `buyer_notices`: if Ada pays and then transfers the tickets, she becomes a previous holder, but still gets
+  the notices about her money and invoices. Her order id tells her money from the new holder's.
+- `fan_out`: when the event moves or is cancelled, everybody is notified.
 
 Refusals cause no notice, because the response already reported them. Neither do check-ins, nor creating,
-opening or closing an event. When an event ends, only applicants without a decision are notified.
-
-`Registration.seats` holds the tickets, and `Fact.seat` is a ticket's number.
+opening or closing an event. `Registration.seats` holds the tickets, and `Fact.seat` is a ticket's number.
 """
 
 from __future__ import annotations
@@ -256,9 +253,9 @@ def paying_previous_holders(registration: Registration) -> list[Buyer]:
     account = registration.account
     if account is UNSET or not account.buyers:
         return []
-    numbers = {ticket.number for ticket in registration.active_tickets()}
-    payments = {funds.payment for funds in account.funds if funds.seat in numbers}
-    payers = {payment.payer for payment in account.payments if payment.id in payments}
+    ticket_numbers = {ticket.number for ticket in registration.active_tickets()}
+    payment_ids = {funds.payment for funds in account.funds if funds.seat in ticket_numbers}
+    payers = {payment.payer for payment in account.payments if payment.id in payment_ids}
     return [buyer for buyer in account.buyers if buyer.order in payers]
 
 
@@ -284,23 +281,24 @@ def _kinds_by_payer(fact: Fact, registration: Registration, account: Account) ->
 def _kind_of_change(entries: Sequence[Entry]) -> NoticeKind | None:
     """Return the notice for the most important net change in one payer's journal entries.
 
-    Return None if the money only moved between tickets. A refund owed through a payment provider is not
-    announced, because the refund and its own notice follow at once.
+    Each entry moves money between pots, which say what it counts as: a cancellation may move €20 from `PRICE`
+    to `OWED`. Return None if the money only moved between tickets. A refund owed through a payment provider
+    is not announced, because the refund and its own notice follow at once.
     """
     change_by_pot = Counter[Pot]()
-    announced_minor = 0
+    manual_refund_minor = 0
     for entry in entries:
         for pot, change_minor in ((entry.from_pot, -entry.amount_minor), (entry.to_pot, entry.amount_minor)):
             change_by_pot[pot] += change_minor
             if pot in _OWED_POTS and entry.source is not MoneySource.PROVIDER:
-                announced_minor += change_minor
-    kinds = {entry.kind for entry in entries}
+                manual_refund_minor += change_minor
+    entry_kinds = {entry.kind for entry in entries}
     owed_minor = sum(change_by_pot[pot] for pot in _OWED_POTS)
     notices_by_priority = (
-        (NoticeKind.REFUNDED, EntryKind.REFUND in kinds),
-        (NoticeKind.REFUND_OWED, announced_minor > 0),
-        (NoticeKind.PAYMENT_RECORDED, EntryKind.PAYMENT in kinds),
-        (NoticeKind.PAYMENT_TAKEN_BACK, EntryKind.REVERSAL in kinds),
+        (NoticeKind.REFUNDED, EntryKind.REFUND in entry_kinds),
+        (NoticeKind.REFUND_OWED, manual_refund_minor > 0),
+        (NoticeKind.PAYMENT_RECORDED, EntryKind.PAYMENT in entry_kinds),
+        (NoticeKind.PAYMENT_TAKEN_BACK, EntryKind.REVERSAL in entry_kinds),
         (NoticeKind.REFUND_UNDECIDED, change_by_pot[Pot.UNDECIDED] > 0),
         (None, owed_minor > 0),
         (NoticeKind.MONEY_KEPT, change_by_pot[Pot.FEE] > 0),
@@ -336,6 +334,7 @@ def _affected_holders(fact: Fact, registration: Registration) -> list[Addressee]
 
 
 def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
+    """Return the contact and the attendees to notify. The fact's reason can override its usual notice."""
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
         return _deduplicate(_transfer_addressees(fact, registration))
     kind = _CONTACT_NOTICES.get(fact.kind)
@@ -471,8 +470,11 @@ def is_in_fan_out(fact: Fact, registration: Registration) -> bool:
 
 
 def existed_at_change(registration: Registration, changed: NumberedFact) -> bool:
-    """Whether a registration existed when this fact changed the event. People who registered later already
-    saw the changed event and need no notice. An approval or a draw may have changed its arrival."""
+    """Whether a registration existed when this fact changed the event. Later ones need no notice.
+
+    `arrival` is the request's position in the command log, but a draw or an approval replaces it. A draw
+    entry keeps the original, and for an approved application the times are compared instead.
+    """
     arrival = registration.entry.arrival if registration.entry else registration.arrival
     _, offset = split_arrival(arrival)  # compare offsets, because log time can be set back
     had_applied = registration.approved and registration.decided_ms <= changed.log_time_ms
@@ -677,7 +679,9 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     is_brief_hold = (payment is UNSET or payment.method is PaymentMethod.ONLINE) and (
         registration.status is RegistrationStatus.HELD or fact.kind in _HOLD_ENDED
     )
-    expired = _expired_addons(registration) if fact.kind is FactKind.ADDON_EXPIRED else frozenset()
+    tickets_with_expired_addons = (
+        _expired_addons(registration) if fact.kind is FactKind.ADDON_EXPIRED else frozenset()
+    )
     ticket_numbers = {ticket}
     if (
         fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_MOVED)
@@ -691,7 +695,7 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     for attendee_ticket in registration.seats:
         if attendee_ticket.box is None or (is_brief_hold and attendee_ticket.person is not UNSET):
             continue
-        if attendee_ticket.number in expired:
+        if attendee_ticket.number in tickets_with_expired_addons:
             yield _attendee(NoticeKind.ADDON_EXPIRED, registration, attendee_ticket)
         elif kind is not None and (
             attendee_ticket.active if ticket is None else attendee_ticket.number in ticket_numbers

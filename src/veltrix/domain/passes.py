@@ -1,9 +1,12 @@
 """Computes the visits, validity and refunds of passes, such as a ticket for ten classes of a weekly series.
 
-A pass is bought at a separate event of the series. Each visit is another registration, at the visited
-occurrence (see `PassVisit`). A withdrawal is the buyer's statutory right to cancel the purchase.
+Ada buys her pass at a separate event that only sells the series' passes. The ticket type's `card` (the stored
+name of a pass) has the terms, and her registration's `card` lists the visits used. Each class that she books
+is another registration, at that class's event. Most functions get the pass's registration; those about
+cancelling a visit get the class's.
 
-Stored fields call a pass `card`: a ticket type's `card` has the terms, and a registration's has the usage.
+Ada has a statutory right to withdraw from the purchase. If she paid €100 and took two classes, the organizer
+keeps €20 as a fee (`kept_minor`).
 """
 
 from __future__ import annotations
@@ -39,9 +42,7 @@ def _terms_of(spec: EventSpec, ticket: Ticket) -> PassTerms | None:
 
 
 def pass_terms_of(spec: EventSpec, registration: Registration) -> list[PassTerms]:
-    """Return the terms of each active pass in a registration, or of its former passes if no ticket is
-    active.
-    """
+    """Return the terms of each active pass in a registration, or of its former ones if no ticket is left."""
     tickets = registration.active_tickets() or registration.seats
     return [terms for ticket in tickets if (terms := _terms_of(spec, ticket)) is not None]
 
@@ -85,6 +86,7 @@ def split_passes(spec: EventSpec, remaining: Registration, received: Registratio
     remaining_visits = sum(
         terms.visits for ticket in remaining.active_tickets() if (terms := _terms_of(spec, ticket))
     )
+    # A negative adjustment can take at most the remaining visits. If no pass remains, all of it moves.
     staying_adjustment = max(state.more, -remaining_visits) if remaining_visits else 0
     staying_uses = state.uses[: remaining_visits + staying_adjustment]
     moving_uses = state.uses[remaining_visits + staying_adjustment :]
@@ -130,12 +132,12 @@ def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]
 
 def withdrawal_ends_ms(spec: EventSpec, registration: Registration) -> int:
     """The end of the legal withdrawal period. If that is on a weekend, it moves to Monday."""
-    last = _local_date(_pass_purchase_ms(registration), spec.time_zone) + timedelta(
+    last_day = _local_date(_pass_purchase_ms(registration), spec.time_zone) + timedelta(
         days=limits.WITHDRAWAL_DAYS
     )
-    if last.weekday() >= _SATURDAY:
-        last += timedelta(days=_DAYS_PER_WEEK - last.weekday())
-    return _end_of_day_ms(last, spec.time_zone)
+    if last_day.weekday() >= _SATURDAY:
+        last_day += timedelta(days=_DAYS_PER_WEEK - last_day.weekday())
+    return _end_of_day_ms(last_day, spec.time_zone)
 
 
 def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
@@ -179,7 +181,10 @@ def is_late_cancellation(spec: EventSpec, registration: Registration, now_ms: in
 
 
 def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
-    """Return until when cancelling gives the visit back to its pass, or 0 if it never does."""
+    """Return until when cancelling gives the visit back to its pass, or 0 if it never does.
+
+    The answer of `is_late_cancellation` changes only at a deadline, so the moment before each one is tested.
+    """
     purchase_terms = (
         ()
         if registration.payment is UNSET or registration.payment.promised is UNSET

@@ -1,5 +1,10 @@
 """Moves an event's days, programme, deadlines and orders to a new time.
 
+When an organizer postpones a festival by a week, `rescheduled` computes its new settings (`EventSpec`): each
+day, programme item and sale deadline moves by a week too. A programme item can have a row of bookable time
+slots, such as a tour every 30 minutes, which moves with it. Once the settings are saved, `rescheduled_order`
+adjusts each order's check-ins and payment deadline.
+
 Everything moves by wall-clock time, so 10:00 stays 10:00 across a change of daylight saving time.
 """
 
@@ -60,7 +65,11 @@ def rescheduled(spec: EventSpec, starts_local: str, ends_local: str, now_ms: int
 def _shifted_item(
     before: EventSpec, after: EventSpec, item: ProgrammeItem, shift: timedelta
 ) -> ProgrammeItem:
-    """Shift a programme item, keeping its day if it starts on that date or in the following night."""
+    """Shift a programme item, keeping its day if it starts on that date or in the following night.
+
+    An item stores an event day and a clock time, not a date. Friday's 23:00 concert, shifted by two hours,
+    stays in Friday's programme at 01:00, with a `day_offset` of 1 because the calendar says Saturday.
+    """
     starts = datetime.fromisoformat(existing_time(item_start(before, item) + shift, after.time_zone))
     shifted = replace(item, time=f"{starts:%H:%M}")
     period = item_period(after, item)
@@ -136,15 +145,18 @@ def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> Eve
 
 
 def with_slots_shifted(before: EventSpec, spec: EventSpec) -> EventSpec:
-    """Shift the programme along with a moved day or event, if time slots would otherwise fall outside it."""
+    """Shift the programme along with a moved day or event, if time slots would otherwise fall outside it.
+
+    `spec` is the edited version of `before`. A programme that the organizer has edited too is left alone.
+    """
     if spec.programme != before.programme:
         return spec
     shifts = {}
     for day_key in {row.day for row in spec.slot_rows}:
-        old = before.day(day_key) or before
-        new = spec.day(day_key) or spec
-        shift = time_between(old.starts_local, new.starts_local)
-        keeps_duration = shift == time_between(old.ends_local, new.ends_local)
+        old_period = before.day(day_key) or before
+        new_period = spec.day(day_key) or spec
+        shift = time_between(old_period.starts_local, new_period.starts_local)
+        keeps_duration = shift == time_between(old_period.ends_local, new_period.ends_local)
         if keeps_duration and _slots_outside(spec, day_key) - _slots_outside(before, day_key):
             shifts[day_key or ""] = shift
     try:
@@ -194,6 +206,7 @@ def rescheduled_order(event: Event, order: Registration) -> Registration:
 
 
 def _has_usual_transfer_deadline(order: Registration) -> bool:
+    """Whether the order awaits a bank transfer, and is neither overdue nor awaiting e-mail verification."""
     payment = order.payment
     if (
         order.status is not RegistrationStatus.HELD

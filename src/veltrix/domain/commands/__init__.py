@@ -1,10 +1,13 @@
-"""The commands: requests to change something, as data. `veltrix.domain.decider` decides them.
+"""The commands: requests to change something, as data.
 
-An `Envelope` carries one command with its context. Personal data is in an `EncryptedPayload` (`box`), which
-the decider never decrypts. Field names are stored: `seat` is a ticket's number, `category` a ticket type,
-`spot` a reserved seat, and `person` the keyed hash of an e-mail address. "Since rules N" names the first
-version of the business rules that reads a field. A hold reserves seats until a deadline, a draw is a ticket
-lottery, and log time is the clock derived from the command log.
+When Ada orders two tickets, the web service appends a `Register` command, wrapped in an `Envelope`, to the
+command log. `veltrix.domain.decider` reads the log in order and accepts or refuses each command. It never
+sees personal data: `box` holds Ada's data encrypted, and `person` is a keyed hash of her e-mail address. Its
+clock, "log time", comes from the log's timestamps, so that a replay gives the same results.
+
+Old logs must stay readable, so fields keep their first names: `seat` is a ticket's number, `category` a
+ticket type, and `spot` a reserved seat. Fields that were added later default to `UNSET`, which is not
+written. "Since rules 11" means that versions of the business rules before 11 ignore the field.
 """
 
 from __future__ import annotations
@@ -60,13 +63,12 @@ class CreateEvent:
 
 @dataclass(frozen=True, slots=True)
 class Rescheduling:
-    """Options for applying a new event time to existing orders.
-
-    `revalidates` makes used tickets valid again. An ended event becomes open if `reopens`, else closed.
-    """
+    """Options for applying a new event time to existing registrations."""
 
     revalidates: bool
+    """Whether tickets that were already checked in become valid again."""
     reopens: bool
+    """Whether an ended event becomes open for registration. Otherwise it becomes closed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,8 +183,7 @@ class Invited:
 class Register:
     """Register for one ticket of each type in `categories`: all of them or none.
 
-    `addons` are decided individually. Fields that default to `UNSET` were added after the first release, and
-    are not written when unset.
+    `addons` are decided individually.
     """
 
     person: str
@@ -256,7 +257,7 @@ class Decline:
 
 @dataclass(frozen=True, slots=True)
 class VerifyEntry:
-    """Enter an unverified registration of `person` into the draw.
+    """Enter an unverified registration of `person` into the draw, the event's ticket lottery.
 
     The sender has checked the mailed confirmation code. `mailbox` is the hash of the confirmed mailbox.
     """
@@ -304,15 +305,16 @@ class RevealDraw:
 
 @dataclass(frozen=True, slots=True)
 class ConfirmHold:
-    """Turn a hold into a confirmed registration.
-
-    With `mailbox`, the hash of an address that the sender has verified by a mailed code, a provisional order
-    gets the usual payment terms instead.
-    """
+    """Confirm a registration whose seats were only held, that is, reserved until a deadline."""
 
     registration: str
     external_ref: str | None = None
     mailbox: str | UnsetType = UNSET
+    """The hash of an address that was verified by a mailed code.
+
+    If it is set, a registration that awaited this proof gets the usual payment terms instead of being
+    confirmed.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -344,22 +346,20 @@ class ExpireHold:
 
 @dataclass(frozen=True, slots=True)
 class Cancel:
-    """Cancel a registration, or only the ticket with the number `seat`.
-
-    `moved`: the person is rebooking to another occurrence.
-    `fee_minor`: this occurrence's share of a course's cancellation fee (since rules 10).
-    `declines`: the person declines their invitation (since rules 11).
-    `suspicious`: the order is one of many unpaid ones from a network or mailbox.
-    `unless_confirmed`: the order only becomes provisional, and ends unless confirmed by mail.
-    """
+    """Cancel a registration, or only the ticket with the number `seat`."""
 
     registration: str
     seat: int | None = None
     moved: bool | UnsetType = UNSET
+    """Whether the person is rebooking to another occurrence of the series."""
     fee_minor: int | UnsetType = UNSET
+    """This occurrence's share of the fee for cancelling a series sold as a whole; since rules 10."""
     declines: bool | UnsetType = UNSET
+    """Whether the person declines their invitation; since rules 11."""
     suspicious: bool | UnsetType = UNSET
+    """Whether the registration is one of many unpaid ones from the same network or mailbox."""
     unless_confirmed: bool | UnsetType = UNSET
+    """Whether the buyer can still keep the registration by confirming their e-mail address."""
     returned: bool | UnsetType = UNSET
     """The buyer returns the ticket at the box office, which costs the same as cancelling it online."""
 
@@ -424,19 +424,18 @@ class ChangeAnswers:
 
 @dataclass(frozen=True, slots=True)
 class CheckIn:
-    """Check in a ticket, or undo it. `holder` is the holder version in the ticket code.
-
-    `list_key` is the event's check-in list that the ticket was scanned for, and `device` the device of a
-    helper at the door.
-    """
+    """Check in the ticket with the number `seat`, or undo its check-in."""
 
     seat: int
     holder: int
+    """The transfer counter for which the scanned code was signed; see `Envelope.holder`."""
     scan_id: str
     scanned_at_ms: int | None = None
     undo: bool = False
     list_key: str | UnsetType = UNSET
+    """The check-in list, such as a day or a workshop, for which the ticket was scanned."""
     device: str | UnsetType = UNSET
+    """The id of the door staff's device."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -465,9 +464,7 @@ class RemoveAttendee:
 
 @dataclass(frozen=True, slots=True)
 class AttributeKey:
-    """Record that an encryption key also protects data of `person`, so that erasing the person destroys
-    it.
-    """
+    """Link an encryption key to `person`, so that erasing the person destroys the key."""
 
     person: str
     key_id: str
@@ -520,20 +517,19 @@ class LeaveOccurrence:
 
 @dataclass(frozen=True, slots=True)
 class JoinOccurrence:
-    """Finish a rebooking: give the new registration the charges and funds released by `LeaveOccurrence`.
-
-    `seats` are the new tickets, in the order of `LeaveOccurrence.seats`. `confirm` confirms even an unpaid
-    hold, because the old registration was confirmed. `arranged` and `discounts` hold each old ticket's
-    payment arrangement and discount.
-    """
+    """Finish a rebooking: give the new registration the charges and money released by `LeaveOccurrence`."""
 
     registration: str
     person: str
     seats: tuple[int, ...]
+    """The numbers of the new tickets, in the order of `LeaveOccurrence.seats`."""
     handover: Handover
     confirm: bool
+    """Whether to confirm even an unpaid hold, because the old registration was confirmed."""
     arranged: tuple[Arranged | None, ...] | UnsetType = UNSET
+    """Each old ticket's payment arrangement."""
     discounts: tuple[MovedDiscount, ...] | UnsetType = UNSET
+    """Each old ticket's discount."""
     terms: MovedTerms | UnsetType = UNSET
     test_payments: tuple[str, ...] | UnsetType = UNSET
 
@@ -623,8 +619,9 @@ class CorrectHold:
 
 @dataclass(frozen=True, slots=True)
 class MarkRestored:
-    """Record a restore from backup: start a new invoice number range, and skip `skip_seats` ticket
-    numbers.
+    """Record a restore from backup, so that numbers issued since the backup are not used again.
+
+    A new invoice number range starts, and `skip_seats` ticket numbers are skipped.
     """
 
     restored_ms: int
@@ -723,7 +720,7 @@ class Envelope:
     fingerprint: str
     """The keyed hash of the request body, which detects an idempotency key reused for another request."""
     holder: int | None = None
-    """The holder version in the registrant's link. Each transfer raises it, which invalidates older links."""
+    """The transfer counter in the registrant's link. Each ticket transfer raises it and voids older links."""
     version: int | None = None
     """The registration version that the request was based on."""
     seat: int | None = None

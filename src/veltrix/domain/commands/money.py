@@ -1,8 +1,13 @@
 """The commands for payments, refunds and invoices. `veltrix.domain.decider` accepts or refuses them.
 
-Commands are stored in the log, so their field names cannot change. In all of them, `person` is the keyed hash
-of the contact's e-mail address, and amounts are in minor units, such as cents. An occurrence is one date of
-an event series. "Rules 10" is version 10 of the business rules.
+An online payment starts with `OpenPayment`, and ends with `RecordPayment` or, if unpaid, `ClosePayment`. A
+bank transfer needs only `RecordPayment`. After a cancellation, `ReturnMoney` records how much the organizer
+will refund. `BeginRefund` and `EndRefund` then enclose the provider's payout, whereas `RecordRefund` records
+one that has already happened.
+
+`person` is always the keyed hash of the contact's e-mail address, and amounts are in minor units, such as
+cents. Commands are stored in a log and replayed under their original version of the business rules, so fields
+that only "rules 10 and earlier" need must remain. An `UNSET` field is not stored.
 """
 
 from __future__ import annotations
@@ -45,8 +50,8 @@ class RecordPayment:
     mistaken: bool | UnsetType = UNSET
     """Whether a negative amount reverses a payment that was recorded by mistake."""
     moved: bool | UnsetType = UNSET
-    """Whether to suppress the usual mail: the money moves with a change of date, or one mail announces the
-    payment for several occurrences.
+    """Whether to suppress the usual mail: the money follows a rebooking within an event series, or one
+    mail announces the payment for several occurrences of the series.
     """
     day: str | UnsetType = UNSET
     """The local date of the payment, if earlier than today."""
@@ -57,7 +62,7 @@ class RecordPayment:
     payment: str | UnsetType = UNSET
     """The payment id, which is shared if one payment is split among several occurrences."""
     payer: str | UnsetType = UNSET
-    """The payer's order id."""
+    """The payer's order id. After a ticket transfer, the old and the new holder each have their own."""
     device: str | UnsetType = UNSET
     """The id of the door staff's device that took the payment."""
     test: bool | UnsetType = UNSET
@@ -125,14 +130,14 @@ class BeginRefund:
     owed_only: bool = True
     """If false, the refund may also take money that pays for tickets, like `RecordRefund`."""
     accept_less: bool = False
+    """Whether the prices of the remaining tickets drop by the amount."""
     announced: bool = False
+    """Whether to suppress the usual mail, because another mail informs the contact."""
     practice: bool = False
+    """Whether the refund is simulated in Veltrix's own test mode."""
     seat: int | UnsetType = UNSET
     external: bool | UnsetType = UNSET
-    """Whether the refund was made in the provider's dashboard.
-
-    It then lowers the refunded tickets' prices.
-    """
+    """Whether the refund was made in the provider's dashboard, which lowers the refunded tickets' prices."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,52 +161,48 @@ class EndRefund:
 
 @dataclass(frozen=True, slots=True)
 class RecordDispute:
-    """Record the chargeback of an online payment.
-
-    `withdrawn_minor` is the total that the bank has taken back, and `offset_minor` the total of the
-    registration's funds offset against the chargeback. See `Dispute`.
-    """
+    """Record the chargeback of an online payment. See `Dispute`."""
 
     registration: str
     payment: str
     withdrawn_minor: int
+    """The total that the bank has taken back so far."""
     offset_minor: int
+    """The total of the registration's money that has been offset against the chargeback."""
     is_lost: bool
 
 
 @dataclass(frozen=True, slots=True)
 class SettleAccount:
-    """Remove the unpaid charges of a registration whose event was cancelled, or take a recorded
-    `test_payment` out of its books."""
+    """Remove the unpaid charges of a registration whose event was cancelled."""
 
     registration: str
     test_payment: str | UnsetType = UNSET
+    """If set, the command instead takes this test payment out of the registration's account."""
 
 
 @dataclass(frozen=True, slots=True)
 class QuestionPayment:
-    """Keep a registration held while an unmatched payment that may belong to it awaits a decision.
-
-    `answered` ends the wait.
-    """
+    """Keep a registration's seats reserved while the organizer decides whether a bank transfer is for it."""
 
     registration: str
     question: str
+    """The id of the unmatched payment from the bank statement."""
     answered: bool = False
+    """Whether the organizer has decided, which ends the wait."""
 
 
 @dataclass(frozen=True, slots=True)
 class OpenPayment:
-    """Start the online payment attempt `payment`. The tickets stay held until it is paid or closed.
-
-    With `booking`, it also covers that booking's other occurrences. `longer` extends an open attempt.
-    """
+    """Start the online payment attempt `payment`. The tickets stay held until it is paid or closed."""
 
     registration: str
     payment: str
     practice: bool | UnsetType = UNSET
     booking: str | UnsetType = UNSET
+    """The booking's id, if the attempt pays for several occurrences that were booked together."""
     longer: bool | UnsetType = UNSET
+    """Whether to extend an attempt that is already open."""
 
 
 @dataclass(frozen=True, slots=True)

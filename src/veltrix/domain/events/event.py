@@ -1,10 +1,12 @@
 """The event model: texts, dates, capacities, ticket types, registration windows and rules.
 
-`EventSpec` holds the organizer's settings, and `validation.py` checks them. The stored field `categories`
-holds ticket types or their keys, and `card` the terms of a pass.
+`EventSpec` holds the organizer's settings, and `Event` adds the status and history. For example, a conference
+has two `Day`s and a pool of 300 seats, which the ticket types "Standard" and "Student" share. A weekly
+concert is a series instead: each occurrence is an event of its own.
 
-A field marked `ADDED_LATER` is not serialized while it has its default, so old events keep their bytes. In
-`setting(...)`, `since` is the first version of the business rules that supports the field.
+These classes are stored, so ticket types keep their old field name, `categories`. A field marked
+`ADDED_LATER` is not serialized while it has its default, so old events keep their bytes. In `setting(...)`,
+`since` is the first version of the business rules that supports the field.
 """
 
 from __future__ import annotations
@@ -119,9 +121,7 @@ class PassTerms:
 
 @dataclass(frozen=True, slots=True)
 class TicketType:
-    """A ticket type: its price in minor units of an ISO 4217 currency, and the capacity pools that it
-    uses.
-    """
+    """What can be bought, at which price (in minor units, such as cents) and from which capacity pools."""
 
     key: str
     title: Text
@@ -223,21 +223,20 @@ class Discount:
 
 @dataclass(frozen=True, slots=True)
 class AccessCode:
-    """An access or discount code, identified by its keyed hash. `uses` is its limit; None is unlimited.
-
-    The code applies to the ticket types in `categories` (all if empty) during `valid`. If `locks` is set,
-    buying those types requires a code. `encrypted` is the code's text for the organizer, since rules version
-    11.
-    """
+    """An access or discount code, identified by its keyed hash."""
 
     hash: str
     label: str = ""
     uses: int | None = None
+    """How often the code can be used; None is unlimited."""
     categories: tuple[str, ...] = ()
+    """The keys of the ticket types that the code applies to; empty means all."""
     discount: Discount | None = field(default=None, metadata=ADDED_LATER)
     locks: bool = field(default=True, metadata=ADDED_LATER)
+    """Whether buying those ticket types requires a code."""
     valid: Window | None = field(default=None, metadata=ADDED_LATER)
     encrypted: bytes | None = field(default=None, metadata=ADDED_LATER)
+    """The code's text, so that the organizer can read it again; since rules version 11."""
 
     def applies_to(self, categories: Iterable[str]) -> bool:
         """Whether the code is valid for all these ticket types. A code that names none is valid for all."""
@@ -318,15 +317,13 @@ class SeriesAnnouncement(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class SeriesMembership:
-    """An occurrence's link to its series.
-
-    `told` is what the series has already announced, so that it is not notified again. `moved_from` is the
-    local start before this occurrence was last moved on its own.
-    """
+    """An occurrence's link to its series."""
 
     id: str
     told: SeriesAnnouncement | None = None
+    """What the series has already announced, so that attendees are not notified again."""
     moved_from: str | None = None
+    """The local start before this occurrence was last moved on its own."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -393,6 +390,7 @@ class EventSpec:
     """The link to join online. Only holders of a valid ticket may see it."""
     unpaid_limit: UnpaidLimit | None = field(default=None, metadata=ADDED_LATER)
     draw: Draw | None = field(default=None, metadata=ADDED_LATER)
+    """The lottery that allocates the tickets, if any."""
     one_application: bool = setting(False, since=12)
     """Whether an e-mail address with an active registration is barred from applying again."""
     hides_details: bool = setting(False, since=12)
@@ -430,6 +428,7 @@ class EventSpec:
 
     @property
     def slot_rows(self) -> list[SlotRow]:
+        """The programme's sequences ("rows") of bookable time slots, such as a tour every 30 minutes."""
         return [item.slots for item in self.programme if item.slots]
 
     @property
@@ -438,6 +437,7 @@ class EventSpec:
         return {key for row in self.slot_rows for key in row.categories}
 
     def is_addon_row(self, row: SlotRow) -> bool:
+        """Whether the row's time slots are booked with an add-on."""
         return any(
             ticket_type and ticket_type.addon_to is not None
             for ticket_type in map(self.ticket_type, row.categories)
@@ -487,7 +487,9 @@ class EventSpec:
 
     def check_in_list(self, key: str) -> CheckInList | None:
         """The check-in list with that key, if there is one."""
-        return next((entry for entry in self.all_check_in_lists() if entry.key == key), None)
+        return next(
+            (check_in_list for check_in_list in self.all_check_in_lists() if check_in_list.key == key), None
+        )
 
     def all_check_in_lists(self) -> tuple[CheckInList, ...]:
         """Return the check-in lists: one per scheduled day, the custom lists, and one per row of add-on
@@ -502,7 +504,7 @@ class EventSpec:
         )
         if not self.days:
             return self.check_in_lists + slot_lists
-        custom_lists = {entry.key: entry for entry in self.check_in_lists}
+        custom_lists = {check_in_list.key: check_in_list for check_in_list in self.check_in_lists}
         days = self.scheduled_days()
         day_lists = [
             replace(custom_lists.get(day.key) or CheckInList(day.key, _date_as_text(day)), window=window)
@@ -510,7 +512,7 @@ class EventSpec:
         ]
         return (
             *day_lists,
-            *(entry for entry in self.check_in_lists if self.day(entry.key) is None),
+            *(check_in_list for check_in_list in self.check_in_lists if self.day(check_in_list.key) is None),
             *slot_lists,
         )
 
@@ -530,7 +532,11 @@ class EventSpec:
         for ticket_type in map(self.ticket_type, categories):
             if ticket_type and ticket_type.valid_days is not None and key not in ticket_type.valid_days:
                 return False
-        return all(entry.admits(categories) for entry in self.check_in_lists if entry.key == key)
+        return all(
+            check_in_list.admits(categories)
+            for check_in_list in self.check_in_lists
+            if check_in_list.key == key
+        )
 
     def on_day(self, day: Day) -> EventSpec:
         """The event as if it had only this day, for mails and calendars."""
@@ -635,10 +641,14 @@ def _date_as_text(day: Day) -> Text:
 
 @lru_cache(maxsize=64)
 def _admission_windows(days: tuple[Day, ...], zone: str) -> tuple[Window, ...]:
-    """Return each day's check-in window: its whole date and until its end, without overlapping another."""
+    """Return each day's check-in window: its calendar date, widened for an early start or a late end.
+
+    Windows never overlap: if Friday ends at 02:00 on Saturday, Saturday's check-in opens only then.
+    """
     opens, closes = [], []
     for day in days:
         start_date = date.fromisoformat(day.starts_local[:10])
+        # The cap avoids an overflow at the end of the year 9999.
         next_date = min(start_date, date.max - timedelta(days=2)) + timedelta(days=1)
         early_ms = day.starts_ms(zone) - limits.DAY_ADMISSION_LEAD_H * _HOUR_MS
         opens.append(min(instant_ms(f"{start_date}T00:00", zone), early_ms))
@@ -680,15 +690,14 @@ class PreviousTime:
 
 @dataclass(frozen=True, slots=True)
 class Moves:
-    """An event's rescheduling history.
-
-    `rescheduled_ms` is the log time of the last rescheduling. Check-ins before `revalidated_ms` no longer
-    count. `previous` holds the time of each day and slot row before its last move.
-    """
+    """An event's rescheduling history."""
 
     rescheduled_ms: int = 0
+    """When the event was last rescheduled; 0 if never."""
     revalidated_ms: int = 0
+    """Check-ins before this time no longer count."""
     previous: tuple[PreviousTime, ...] = ()
+    """The time of each day and row of slots before its last move."""
     extended_from_ms: int = 0
     """The event's end before it was extended to cover later slots. Existing door helper links refer to it."""
 
@@ -738,7 +747,7 @@ class Event:
         return DrawPhase.DRAWING if self.draw.finished_ms is None else DrawPhase.DONE
 
     def is_beacon_overdue(self, now_ms: int) -> bool:
-        """Whether the randomness beacon is so late that the organizer may run the draw without it."""
+        """Whether the public source of randomness is so late that the organizer may draw without it."""
         from_ms = self.draw.give_up_from_ms if self.draw and self.has_pending_draw else None
         return from_ms is not None and from_ms <= now_ms
 

@@ -1,11 +1,12 @@
 """Lists every kind of mail, with a `MailSpec` that says what triggers it and what it shows.
 
-A notice is a stored message awaiting delivery. Most are triggered by a fact, a recorded change of an event or
-registration; direct mails are sent by a feature itself. Templates are in `formatting/templates/mails`.
+Read `CONFIRMED` like this: when the change (`fact`) "registration confirmed" is recorded, the buyer gets a
+mail with ticket codes and the invoice, ahead of less urgent mail. Previews show it for a registration with
+the given `status`. A kind with a `reason` replaces the usual mail of any fact with that reason. The other
+kinds are chosen in `notices.py`, or sent by a feature itself. A queued mail is called a notice.
 
-A spec begins with the mail's `Layout` and the registration status to assume in previews. By default, a layout
-has amounts (`sums`) and the order's link, and passes the tickets to organizers' custom templates (`seats`).
-`spec.py` documents all options.
+Unless a `Layout` says otherwise, a mail shows amounts (`sums`) and the order's link, and an organizer's own
+template can list the tickets (`seats`). `spec.py` documents all options.
 """
 
 from __future__ import annotations
@@ -69,7 +70,7 @@ class NoticeKind(StrEnum):
         "confirmed",
         MailSpec(
             _TICKET_CODES_LAYOUT,
-            Status.CONFIRMED,
+            status=Status.CONFIRMED,
             fact=FactKind.REGISTRATION_CONFIRMED,
             priority=Priority.TICKET,
             with_invoice=True,
@@ -79,7 +80,7 @@ class NoticeKind(StrEnum):
         "held",
         MailSpec(
             _HOLD_LAYOUT,
-            Status.HELD,
+            status=Status.HELD,
             fact=FactKind.REGISTRATION_HELD,
             priority=Priority.TICKET,
             asks_for_code=True,
@@ -87,41 +88,49 @@ class NoticeKind(StrEnum):
     )
     WAITLISTED = (
         "waitlisted",
-        MailSpec(_TICKETS_LAYOUT, Status.WAITLISTED, fact=FactKind.REGISTRATION_WAITLISTED),
+        MailSpec(_TICKETS_LAYOUT, status=Status.WAITLISTED, fact=FactKind.REGISTRATION_WAITLISTED),
     )
-    APPLIED = "applied", MailSpec(_TICKETS_LAYOUT, Status.APPLIED, fact=FactKind.REGISTRATION_APPLIED)
-    DECLINED = "declined", MailSpec(_ENDED_LAYOUT, Status.DECLINED, fact=FactKind.REGISTRATION_DECLINED)
+    APPLIED = "applied", MailSpec(_TICKETS_LAYOUT, status=Status.APPLIED, fact=FactKind.REGISTRATION_APPLIED)
+    DECLINED = (
+        "declined",
+        MailSpec(_ENDED_LAYOUT, status=Status.DECLINED, fact=FactKind.REGISTRATION_DECLINED),
+    )
     APPLICATION_WITHDRAWN = (
         "application_withdrawn",
-        MailSpec(_ENDED_LAYOUT, Status.CANCELLED, reason=facts.APPLICATION_WITHDRAWN, is_receipt=True),
+        MailSpec(_ENDED_LAYOUT, status=Status.CANCELLED, reason=facts.APPLICATION_WITHDRAWN, is_receipt=True),
     )
     APPLICATION_LAPSED = (
         "application_lapsed",
         MailSpec(
             Layout(ended=True, link=False),
-            Status.APPLIED,
+            status=Status.APPLIED,
             source=Source.CURRENT_STATE,
             audience=frozenset({Status.APPLIED}),
             priority=Priority.BULK,
         ),
     )
     # This mail includes no user input, since a stranger may have entered the address.
-    UNVERIFIED = "unverified", MailSpec(Layout(seats=False), Status.UNVERIFIED, priority=Priority.TICKET)
+    UNVERIFIED = (
+        "unverified",
+        MailSpec(Layout(seats=False), status=Status.UNVERIFIED, priority=Priority.TICKET),
+    )
     # The following mails are about a draw (a ticket lottery). An entry is an order that takes part in it.
     ENTERED = (
         "entered",
-        MailSpec(_TICKETS_LAYOUT, Status.ENTERED, fact=FactKind.REGISTRATION_ENTERED, for_entrants=True),
+        MailSpec(
+            _TICKETS_LAYOUT, status=Status.ENTERED, fact=FactKind.REGISTRATION_ENTERED, for_entrants=True
+        ),
     )
     ENTRY_WITHDRAWN = (
         "entry_withdrawn",
-        MailSpec(_ENDED_LAYOUT, Status.CANCELLED, reason=facts.ENTRY_WITHDRAWN, is_receipt=True),
+        MailSpec(_ENDED_LAYOUT, status=Status.CANCELLED, reason=facts.ENTRY_WITHDRAWN, is_receipt=True),
     )
     # Sent to the previous address after an entry's e-mail address has changed.
     ENTRY_READDRESSED = (
         "entry_readdressed",
         MailSpec(
             Layout(seats=False, sums=False, link=False),
-            Status.ENTERED,
+            status=Status.ENTERED,
             for_entrants=True,
             ends_participation=True,
         ),
@@ -130,7 +139,7 @@ class NoticeKind(StrEnum):
         "draw_moved",
         MailSpec(
             Layout(sums=False),
-            Status.ENTERED,
+            status=Status.ENTERED,
             source=Source.CURRENT_STATE,
             audience=frozenset({Status.ENTERED}),
             topic=Topic.SAME_KIND,
@@ -139,15 +148,18 @@ class NoticeKind(StrEnum):
     )
     DRAW_WON = (
         "draw_won",
-        MailSpec(_TICKET_CODES_LAYOUT, Status.CONFIRMED, priority=Priority.TICKET, with_invoice=True),
+        MailSpec(_TICKET_CODES_LAYOUT, status=Status.CONFIRMED, priority=Priority.TICKET, with_invoice=True),
     )
-    DRAW_WON_HELD = "draw_won_held", MailSpec(_HOLD_LAYOUT, Status.HELD, priority=Priority.TICKET)
-    DRAW_WAITLISTED = "draw_waitlisted", MailSpec(_TICKETS_LAYOUT, Status.WAITLISTED, priority=Priority.BULK)
+    DRAW_WON_HELD = "draw_won_held", MailSpec(_HOLD_LAYOUT, status=Status.HELD, priority=Priority.TICKET)
+    DRAW_WAITLISTED = (
+        "draw_waitlisted",
+        MailSpec(_TICKETS_LAYOUT, status=Status.WAITLISTED, priority=Priority.BULK),
+    )
     PROMOTED = (
         "promoted",
         MailSpec(
             _TICKET_CODES_LAYOUT,
-            Status.CONFIRMED,
+            status=Status.CONFIRMED,
             fact=FactKind.REGISTRATION_PROMOTED,
             priority=Priority.TICKET,
             template="confirmed",
@@ -156,13 +168,15 @@ class NoticeKind(StrEnum):
     )
     PROMOTED_HELD = (
         "promoted_held",
-        MailSpec(_HOLD_LAYOUT, Status.HELD, priority=Priority.TICKET, template="held", asks_for_code=True),
+        MailSpec(
+            _HOLD_LAYOUT, status=Status.HELD, priority=Priority.TICKET, template="held", asks_for_code=True
+        ),
     )
     CANCELLED = (
         "cancelled",
         MailSpec(
             Layout(ended=True, method=CANCEL),
-            Status.CANCELLED,
+            status=Status.CANCELLED,
             fact=FactKind.REGISTRATION_CANCELLED,
             is_receipt=True,
             ends_participation=True,
@@ -176,13 +190,15 @@ class NoticeKind(StrEnum):
     )
     EXPIRED = (
         "expired",
-        MailSpec(_ENDED_LAYOUT, Status.EXPIRED, fact=FactKind.REGISTRATION_EXPIRED, ends_participation=True),
+        MailSpec(
+            _ENDED_LAYOUT, status=Status.EXPIRED, fact=FactKind.REGISTRATION_EXPIRED, ends_participation=True
+        ),
     )
     RELEASED = (
         "released",
         MailSpec(
             _ENDED_LAYOUT,
-            Status.CANCELLED,
+            status=Status.CANCELLED,
             fact=FactKind.REGISTRATION_RELEASED,
             is_receipt=True,
             ends_participation=True,
@@ -192,7 +208,7 @@ class NoticeKind(StrEnum):
         "hold_extended",
         MailSpec(
             _HOLD_LAYOUT,
-            Status.HELD,
+            status=Status.HELD,
             fact=FactKind.REGISTRATION_HOLD_EXTENDED,
             priority=Priority.TICKET,
             template="held",
@@ -209,6 +225,7 @@ class NoticeKind(StrEnum):
         ),
     )
     CHANGED = "changed", MailSpec(Layout(sums=False), fact=FactKind.REGISTRATION_CHANGED, is_receipt=True)
+    # A ticket transfer sends this to the new holder, and one of the next two to the previous holder.
     RECEIVED = (
         "received",
         MailSpec(
@@ -223,11 +240,14 @@ class NoticeKind(StrEnum):
         MailSpec(Layout(seats=False, link=False, method=CANCEL), ends_participation=True),
     )
     SEAT_HANDED_OVER = "seat_handed_over", MailSpec(Layout(tickets=True, sums=False), is_receipt=True)
-    TICKET = "ticket", MailSpec(_TICKET_CODES_LAYOUT, Status.CONFIRMED, priority=Priority.TICKET)
+    # These two go to an attendee with their own e-mail address, rather than to the buyer.
+    TICKET = "ticket", MailSpec(_TICKET_CODES_LAYOUT, status=Status.CONFIRMED, priority=Priority.TICKET)
     TICKET_WITHDRAWN = (
         "ticket_withdrawn",
         MailSpec(Layout(ended=True, tickets=True, link=False, method=CANCEL), ends_participation=True),
     )
+    # `CURRENT_STATE` shows the registration as it is at sending. With `SAME_KIND`, a newer mail of this kind
+    # supersedes an unsent one.
     EVENT_CHANGED = (
         "event_changed",
         MailSpec(
@@ -237,7 +257,7 @@ class NoticeKind(StrEnum):
             offers_refund=True,
         ),
     )
-    # Holds may expire before the notices are planned.
+    # Expired registrations are included: a reservation may expire before these mails are queued.
     EVENT_CANCELLED = (
         "event_cancelled",
         MailSpec(
@@ -252,7 +272,7 @@ class NoticeKind(StrEnum):
         "reminder",
         MailSpec(
             replace(_TICKET_CODES_LAYOUT, sums=False),
-            Status.CONFIRMED,
+            status=Status.CONFIRMED,
             source=Source.CURRENT_STATE,
             audience=frozenset({Status.CONFIRMED}),
             priority=Priority.BULK,
@@ -342,6 +362,7 @@ class NoticeKind(StrEnum):
     INVITATION = "invitation", _DIRECT
     EVENT_INVITATION = "event_invitation", replace(_EVENT_INVITATION, layout=Layout(cover=True))
     INVITATION_CANCELLED = "invitation_cancelled", replace(_EVENT_INVITATION, stored_as="event_invitation")
+    # A booking covers several dates of an event series, and gets one mail for all of them.
     BOOKING_CONFIRMED = "booking_confirmed", replace(_LETTER, layout=Layout(cover=True))
     BOOKING_HELD = "booking_held", _LETTER
     BOOKING_PAYMENT = "booking_payment", _LETTER

@@ -1,13 +1,15 @@
 """Reconciles a registration's account with its tickets after every change to either.
 
-The business rules change only tickets, prices and fees. `settle` then derives what is charged, and which
-money pays for what. For example, a buyer has paid €40 for two €20 tickets, and cancels one for a fee of €5.
-That ticket's €20 are released, €5 of them pay the fee, and €15 are owed to the buyer. Had no fee been set,
-the €20 would be "undecided" until the organizer chooses between fee and refund.
+The business rules change only tickets, prices and fees. `settle` then derives what is charged, and sorts the
+money received into pots (`Pot`) that say what it counts as. For example:
 
-A `Pot` is such a use of money: price, fee, owed, undecided, or unassigned (new or just released).
-`books.charges` has an amount for each `Claim` (ticket, order and pot), and `books.funds` for each `Position`
-(the same, plus the payment). Both call the ticket's number `seat`.
+1. Ada pays €40 for two €20 tickets. The money arrives as `UNASSIGNED`, and moves to `PRICE`.
+2. One ticket is cancelled. Its €20 become `UNDECIDED`: the organizer may retain or refund them.
+3. The organizer sets a fee of €5, so €5 move to `FEE`, and €15 are `OWED` to Ada.
+
+If Ada transfers her tickets to Ben, her money must stay apart from his, so each has an `order` id. A charge
+is thus keyed by a `Claim`: ticket number (`seat`), order and pot. Money is keyed by a `Position`, which also
+names the payment that it came from.
 """
 
 from __future__ import annotations
@@ -173,7 +175,7 @@ def _charged_minor(books: Bookkeeper, claims: list[Claim]) -> int:
 
 
 def _lower_charges(books: Bookkeeper, claims: list[Claim], amount_minor: int) -> Counter[str]:
-    """Lower these charges, unpaid parts first and then the newest. Returns the amounts by order."""
+    """Lower these charges, unpaid parts first and then the newest. Returns the reduction by order id."""
     lowered = Counter[str]()
     unpaid = [(claim, books.charges.get(claim, 0) - books.paid_minor(claim)) for claim in reversed(claims)]
     paid = [(claim, books.charges.get(claim, 0) - max(0, minor)) for claim, minor in unpaid]
@@ -188,12 +190,14 @@ def _release_excess(books: Bookkeeper, registration: Registration) -> None:
 
     Add-ons that are only reserved release all their money, because they are paid last.
     """
-    held = {ticket.number for ticket in registration.seats if ticket.held_until_ms is not None}
-    remaining = {claim: 0 if claim.seat in held else minor for claim, minor in books.charges.items()}
+    reserved_addons = {ticket.number for ticket in registration.seats if ticket.held_until_ms is not None}
+    uncovered = {
+        claim: 0 if claim.seat in reserved_addons else minor for claim, minor in books.charges.items()
+    }
     for position, amount_minor in list(books.funds.items()):
         if position.pot in (Pot.PRICE, Pot.FEE):
-            staying_minor = min(amount_minor, remaining.get(position.claim, 0))
-            remaining[position.claim] = remaining.get(position.claim, 0) - staying_minor
+            staying_minor = min(amount_minor, uncovered.get(position.claim, 0))
+            uncovered[position.claim] = uncovered.get(position.claim, 0) - staying_minor
             books.move(position, position._replace(pot=Pot.UNASSIGNED), amount_minor - staying_minor)
 
 
@@ -205,9 +209,11 @@ def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
     unpaid = Counter(books.charges)
     for position, amount_minor in books.funds.items():
         unpaid[position.claim] -= amount_minor
-    rank = {ticket.number: (ticket.held_until_ms is not None, ticket.number) for ticket in registration.seats}
+    payment_priority = {
+        ticket.number: (ticket.held_until_ms is not None, ticket.number) for ticket in registration.seats
+    }
     claims = [claim for claim, minor in unpaid.items() if minor > 0 and claim.pot is not Pot.UNDECIDED]
-    claims.sort(key=lambda claim: (claim.pot is not Pot.FEE, rank[claim.seat]))
+    claims.sort(key=lambda claim: (claim.pot is not Pot.FEE, payment_priority[claim.seat]))
     for claim in claims:
         if claim.pot is Pot.FEE:
             own_positions = [
@@ -225,12 +231,12 @@ def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
             books.move(position, Position(position.payment, claim.pot, claim.seat, claim.order), part_minor)
 
 
-def _free_positions(books: Bookkeeper, number: int) -> list[Position]:
+def _free_positions(books: Bookkeeper, ticket_number: int) -> list[Position]:
     """Return the released and undecided positions of a ticket."""
     return [
         position
         for position in books.funds
-        if position.seat == number and position.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)
+        if position.seat == ticket_number and position.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)
     ]
 
 
@@ -252,6 +258,7 @@ def _usable_funds(books: Bookkeeper, claim: Claim) -> list[tuple[Position, int]]
     pots = _POTS_FOR_FEES if claim.pot is Pot.FEE else _POTS_FOR_PRICES
 
     def may_pay(position: Position) -> bool:
+        """Whether the money is new, was just released by this ticket, or is the holder's or the debtor's."""
         # Ticket number 0 marks money that has never paid for any ticket.
         if position.pot is Pot.UNASSIGNED and position.seat in (0, claim.seat):
             return True
@@ -279,7 +286,10 @@ def _waive_unpaid_fees(books: Bookkeeper, registration: Registration) -> None:
 def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) -> None:
     """Mark the remaining money as undecided if the organizer may retain it, and otherwise as owed.
 
-    Late online payments, and any payment that arrives for a cancelled event, cannot be retained.
+    Each ticket's money is retainable up to `retainable_minor`. Money that never paid for a ticket, such as a
+    bank transfer that arrives after the cancellation, has ticket number 0. It comes last, and is retainable
+    as far as the tickets have not used their limits. Late online payments, and any payment that arrives for a
+    cancelled event, cannot be retained.
     """
     ticket_numbers = {
         position.seat for position in books.funds if position.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)
@@ -287,25 +297,25 @@ def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) ->
     if not ticket_numbers:
         return
     has_expired = registration.status is RegistrationStatus.EXPIRED
-    retainable_by_ticket = {
-        ticket.number: retainable_minor(registration, ticket) for ticket in registration.seats
-    }
-    spare_minor = sum(retainable_by_ticket.values())
-    for number in sorted(ticket_numbers, reverse=True):  # 0 (no ticket) is last, and gets the unused limits
-        positions = _free_positions(books, number)
-        retainable = [
+    limits_minor = {ticket.number: retainable_minor(registration, ticket) for ticket in registration.seats}
+    unused_limit_minor = sum(limits_minor.values())
+    for ticket_number in sorted(ticket_numbers, reverse=True):
+        positions = _free_positions(books, ticket_number)
+        retainable_positions = [
             position
             for position in positions
-            if not (books.is_online(position) and (has_expired or not number))
+            if not (books.is_online(position) and (has_expired or not ticket_number))
         ]
-        if not number and event.status is EventStatus.CANCELLED:
-            retainable = [position for position in retainable if position.pot is Pot.UNDECIDED]
+        if not ticket_number and event.status is EventStatus.CANCELLED:
+            retainable_positions = [
+                position for position in retainable_positions if position.pot is Pot.UNDECIDED
+            ]
         undecided = dict(
             _proportional_shares(
-                books, registration, retainable, retainable_by_ticket.get(number, spare_minor)
+                books, registration, retainable_positions, limits_minor.get(ticket_number, unused_limit_minor)
             )
         )
-        spare_minor -= sum(undecided.values())
+        unused_limit_minor -= sum(undecided.values())
         for position, amount_minor in [(position, books.funds[position]) for position in positions]:
             undecided_minor = undecided.get(position, 0)
             books.move(position, position._replace(pot=Pot.OWED), amount_minor - undecided_minor)
@@ -313,7 +323,11 @@ def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) ->
 
 
 def _refund_online_first(books: Bookkeeper) -> None:
-    """Swap a payer's funds so that refunds come from online payments, which are refunded automatically."""
+    """Swap a payer's funds so that refunds come from online payments, which are refunded automatically.
+
+    Ada paid one €20 ticket in cash and one by card, and cancels the first. After the swap, the cash pays for
+    the remaining ticket and the card payment is owed. A payment whose refund once failed is not used.
+    """
     failed_payment_ids = {
         part.payment
         for refund in books.refunds.values()
@@ -346,7 +360,10 @@ def _refund_online_first(books: Bookkeeper) -> None:
 
 
 def _charge_undecided(books: Bookkeeper, registration: Registration) -> None:
-    """Charge cancelled tickets for their undecided money. Expired tickets were never sold."""
+    """Charge cancelled tickets for their undecided money, which thus counts as sold until it is decided.
+
+    Expired tickets were never sold. Money for no ticket has no VAT `rates`, and is not charged either.
+    """
     undecided = Counter[Claim]()
     if registration.status is not RegistrationStatus.EXPIRED:
         for position, amount_minor in books.funds.items():

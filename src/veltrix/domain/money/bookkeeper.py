@@ -5,7 +5,8 @@ pot, which says what the money counts as. For example, when a paid €30 ticket 
 money moves from `Pot.PRICE` to `Pot.FEE` (€5) and `Pot.OWED` (€25, to be refunded). `allocation.py` assigns
 money to tickets.
 
-An order id stands for one buyer. After a ticket transfer, an account can hold the money of several orders.
+An order id stands for one buyer. If Ada transfers her ticket to Ben, who then adds a workshop, the account
+charges the ticket to Ada's order and the workshop to Ben's. Ben is now the "current holder".
 """
 
 from __future__ import annotations
@@ -119,18 +120,18 @@ class Bookkeeper:
             self.charges.pop(claim, None)
 
     def raise_price(self, ticket_number: int, amount_minor: int) -> None:
-        """Raise a ticket's price.
+        """Raise a ticket's price, restoring the lapsed charges of previous holders first.
 
-        Previous holders whose charge had lapsed (see `self.lapsed`) are charged again first, and the current
-        holder is charged the rest.
+        Ada transferred an unpaid €30 ticket to Ben, who upgraded it to €40, and the reservation then expired.
+        If a late payment reinstates the ticket, Ada is charged €30 again, and Ben only the remaining €10.
         """
-        lapsed = [
+        lapsed_limits = [
             (claim, self.lapsed.pop(claim) - self.charges.get(claim, 0))
             for claim in list(self.lapsed)
             if claim.seat == ticket_number
         ]
-        holder_share = Claim(ticket_number, self.order, Pot.PRICE), amount_minor
-        for claim, part_minor in take_in_order(amount_minor, [*lapsed, holder_share]):
+        current_holder_limit = Claim(ticket_number, self.order, Pot.PRICE), amount_minor
+        for claim, part_minor in take_in_order(amount_minor, [*lapsed_limits, current_holder_limit]):
             self.charge(claim, part_minor)
 
     def post(self, position: Position, amount_minor: int) -> None:
@@ -166,9 +167,16 @@ class Bookkeeper:
         arrival_index = {payment: index for index, payment in enumerate(self.payments)}
 
         def rank(position: Position) -> tuple[bool, int, bool, int]:
-            is_automatic = position.pot is Pot.OWED and self.is_online(position) and not position.refund
-            pot = _REFUND_POT_ORDER.index(position.pot)
-            return position.payment not in preferred, pot, is_automatic, -arrival_index[position.payment]
+            is_refunded_automatically = (
+                position.pot is Pot.OWED and self.is_online(position) and not position.refund
+            )
+            pot_rank = _REFUND_POT_ORDER.index(position.pot)
+            return (
+                position.payment not in preferred,
+                pot_rank,
+                is_refunded_automatically,
+                -arrival_index[position.payment],
+            )
 
         return sorted(
             (position for position in reversed(self.funds) if position.pot in _REFUND_POT_ORDER), key=rank
@@ -197,11 +205,12 @@ class Bookkeeper:
                 self.move(position, position._replace(order=order), amount_minor)
 
     def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:
-        """Remove and return the price charges and funds of tickets that move to the registration `to`.
+        """Begin a rebooking to another date: remove and return the price charges and funds of some tickets.
 
-        `prices_minor` holds the tickets' prices by number. Fees and refunds stay in this account.
+        The registration `to` receives the result through `take_over`. `prices_minor` holds the tickets'
+        prices by number. Fees and refunds stay in this account.
         """
-        # A handover identifies tickets by position, from 1, because they get new numbers at the target.
+        # A handover numbers its tickets 1, 2, 3, because they get new numbers at the target.
         handover_numbers = {ticket_number: number for number, ticket_number in enumerate(prices_minor, 1)}
         self.lapsed = {
             claim: minor for claim, minor in self.lapsed.items() if claim.seat not in handover_numbers
@@ -235,7 +244,9 @@ class Bookkeeper:
         )
 
     def take_over(self, handover: Handover, ticket_numbers: Sequence[int]) -> None:
-        """Apply a handover to these tickets, replacing the prices that they were charged."""
+        """Finish a rebooking. Replace these tickets' price charges by those from `hand_over`, with their
+        funds.
+        """
         for claim in [
             claim for claim in self.charges if claim.seat in ticket_numbers and claim.pot is Pot.PRICE
         ]:
@@ -249,4 +260,4 @@ class Bookkeeper:
         for funds in handover.funds:
             self.post(position_of(funds)._replace(seat=ticket_numbers[funds.seat - 1]), funds.amount_minor)
         self.buyers |= {buyer.order: buyer for buyer in handover.buyers if buyer.order != self.order}
-        self.origin = handover.buyers[-1].registration
+        self.origin = handover.buyers[-1].registration  # `hand_over` lists the current holder last

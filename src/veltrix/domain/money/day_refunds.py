@@ -1,13 +1,12 @@
 """Reduces ticket prices when a day of a multi-day event is cancelled with a refund.
 
-A ticket's price is divided equally among the days bought: if eight evenings cost 180, each refunded evening
-takes 22.50 off. Add-ons keep their price. This module only lowers the prices of the tickets
-(`Registration.seats`); `allocation.settle` then determines who gets money back or owes less.
+Ada paid €180 for eight evenings, and one is cancelled. Her reduction of €22.50 is now "pending". A background
+job sends a `RefundDay` command for each registration, which lowers the price to €157.50 and lists the day in
+`payment.refunded_days`, so that it is not taken off twice. Any other command about her registration applies
+the reduction first, so no rule depends on the job's progress.
 
-A day's reduction is "pending" for an order until the day is listed in its `payment.refunded_days`. A
-background job applies it by sending a `RefundDay` command for each order. Any other command about the order
-applies it first, so no rule depends on the job's progress. `before` and `after` are a registration's old and
-new version.
+This module only lowers the prices of the tickets (`Registration.seats`); add-ons keep theirs.
+`allocation.settle` then determines who gets money back or owes less.
 """
 
 from __future__ import annotations
@@ -45,7 +44,7 @@ def apply_missed_reductions(spec: EventSpec, after: Registration) -> None:
 
 
 def is_cancelled_midway(event: Event) -> bool:
-    """Whether a day was over when the event was cancelled."""
+    """Whether a day was already over when the event was cancelled, which was its last change."""
     spec = event.spec
     return (
         event.status is EventStatus.CANCELLED and spec.coming_days(event.changed_ms) != spec.scheduled_days()
@@ -76,19 +75,23 @@ def apply_reduction(ticket: Ticket, reductions: dict[int, int]) -> Ticket:
 
 
 def less_refunded_days(event: Event, registration: Registration, ticket: Ticket) -> Ticket:
-    """Return a newly added or changed ticket, with its price reduced by the order's refunded days."""
-    days = _settled_days(event, registration)
-    if not days or ticket.addon is not UNSET:
+    """Return a newly added or changed ticket, reduced by the registration's refunded days.
+
+    The ticket starts at a price that still includes these days, and no `RefundDay` will come for them.
+    """
+    days_to_deduct = _settled_days(event, registration)
+    if not days_to_deduct or ticket.addon is not UNSET:
         return ticket
     ticket_type = event.spec.ticket_type(ticket.category)
     if ticket.late_join and ticket_type and ticket_type.minimum_minor is not None:
         # A late joiner normally pays only for the remaining days (`late_join.days`). A pay-what-you-want
         # price, which has a minimum, is not prorated, so it still includes the days refunded before joining.
-        earlier_days = [day for day in days if day.key not in ticket.late_join.days]
-        order_days = bought_days(event.spec, registration, replace(ticket, late_join=UNSET))
-        ticket = replace(ticket, price_minor=_deduct_day_shares(ticket, order_days, earlier_days))
+        earlier_days = [day for day in days_to_deduct if day.key not in ticket.late_join.days]
+        unprorated_days = bought_days(event.spec, registration, replace(ticket, late_join=UNSET))
+        ticket = replace(ticket, price_minor=_deduct_day_shares(ticket, unprorated_days, earlier_days))
     return replace(
-        ticket, price_minor=_deduct_day_shares(ticket, bought_days(event.spec, registration, ticket), days)
+        ticket,
+        price_minor=_deduct_day_shares(ticket, bought_days(event.spec, registration, ticket), days_to_deduct),
     )
 
 
@@ -97,8 +100,10 @@ def record_refunded_days(
 ) -> None:
     """Mark the days that `less_refunded_days` took off a ticket as refunded, so that none is taken off twice.
 
-    This matters if the order had no ticket for such a day before. `as_deducted` also records that no notice
-    was sent for these days; it is False only under older versions of the rules.
+    Ada had a Friday ticket when Sunday was cancelled, so nothing was refunded or marked (`before`). She
+    changes to a weekend ticket, whose price already excludes Sunday (`after`). Without the mark, Sunday would
+    now look pending. `as_deducted` also records that she got no mail about this reduction; it is False only
+    under older versions of the business rules.
     """
     day_keys = [day.key for day in _settled_days(event, before) if pending_reductions(event.spec, day, after)]
     if day_keys and after.payment is not UNSET:
@@ -120,9 +125,9 @@ def pending_days(event: Event, registration: Registration) -> list[Day]:
 
 
 def _settled_days(event: Event, registration: Registration) -> list[Day]:
-    """Return the refunded days for which no `RefundDay` command will change this order.
+    """Return the refunded days for which no `RefundDay` command will change this registration.
 
-    Either the reduction was already applied, or none of the order's prices includes the day.
+    Either the reduction was already applied, or none of its tickets' prices includes the day.
     """
     return [
         day
@@ -133,7 +138,7 @@ def _settled_days(event: Event, registration: Registration) -> list[Day]:
 
 
 def _is_pending(day: Day, registration: Registration) -> bool:
-    """Whether the order was bought before the day was cancelled with a refund, and is not yet reduced."""
+    """Whether the purchase preceded the day's cancellation with a refund, and is not yet reduced."""
     if day.refund is None or registration.payment is UNSET or registration.status not in ACTIVE:
         return False
     return not has_day_refund(registration, day) and bought_ms(registration) <= day.refund.before_ms
@@ -167,11 +172,14 @@ def price_excluding_days(
 
 
 def _deduct_day_shares(ticket: Ticket, priced_days: list[Day], days: Iterable[Day]) -> int:
-    """Return the ticket's price, which covers `priced_days`, less the shares of `days`."""
+    """Return the ticket's price, which covers `priced_days`, less the shares of `days`.
+
+    Days are taken off one by one (1/8, then 1/7 of the rest), so rounding matches separate refunds.
+    """
     price_minor = ticket.price_minor
-    keys = {day.key for day in priced_days}
+    remaining_day_keys = {day.key for day in priced_days}
     for day in days:
-        if day.key in keys:
-            price_minor -= part_minor(price_minor, 1, len(keys), ticket.currency)
-            keys.remove(day.key)
+        if day.key in remaining_day_keys:
+            price_minor -= part_minor(price_minor, 1, len(remaining_day_keys), ticket.currency)
+            remaining_day_keys.remove(day.key)
     return price_minor

@@ -1,10 +1,12 @@
 """Sets the cancellation fees of tickets, by the refund terms or by the organizer's decision.
 
-If the terms refund 75% of a €40 ticket, its fee (`Ticket.kept_minor`) is €10. A fee never exceeds the money
-paid. Until a fee is set, the money is "undecided": the organizer has yet to choose between fee and refund.
+Ada cancels a paid €40 ticket. If the terms refund 75%, its fee (`Ticket.kept_minor`) becomes €10; a fee of 0
+means a full refund. Without terms, the fee stays `UNSET` and her money is "undecided", until the organizer
+refunds it (`waive_undecided`) or keeps it (`retain_undecided`). A fee never exceeds the money paid.
 
-The functions get a registration `before` and `after` a change, and modify the tickets (`seats`) of `after`.
-The caller then updates the account to match. `numbers` are the numbers of the cancelled tickets.
+The functions get a registration `before` and `after` a change, such as cancelling the tickets with these
+`numbers`, and modify the tickets (`seats`) of `after`. The caller then runs `allocation.settle`, which sorts
+the money paid into pots to match: €10 into `Pot.FEE`, and €30 into `Pot.OWED`.
 """
 
 from __future__ import annotations
@@ -93,17 +95,23 @@ def promise_refunds(
     percent = cancellation_refund_percent(event.spec, before, now_ms)
     if not percent or before.payment is UNSET:
         return
-    used = {old_ticket.number for old_ticket in before.seats if old_ticket.checked_in_ms is not None}
+    checked_in_numbers = {
+        old_ticket.number for old_ticket in before.seats if old_ticket.checked_in_ms is not None
+    }
     tickets = list(after.seats)
-    for index, item in enumerate(tickets):
-        parent_ticket_number = item.number if item.addon is UNSET else item.addon.ticket
-        if item.number in numbers and parent_ticket_number not in used and is_undecided(after, item):
-            promised_minor = ticket_refund_minor(item, percent)
-            is_full_refund = promised_minor == item.price_minor
+    for index, ticket in enumerate(tickets):
+        parent_ticket_number = ticket.number if ticket.addon is UNSET else ticket.addon.ticket
+        if (
+            ticket.number in numbers
+            and parent_ticket_number not in checked_in_numbers
+            and is_undecided(after, ticket)
+        ):
+            promised_minor = ticket_refund_minor(ticket, percent)
+            is_full_refund = promised_minor == ticket.price_minor
             tickets[index] = (
-                replace(item, kept_minor=0)
+                replace(ticket, kept_minor=0)
                 if is_full_refund
-                else replace(item, promised_minor=promised_minor)
+                else replace(ticket, promised_minor=promised_minor)
             )
     after.seats = tuple(tickets)
 
@@ -111,7 +119,10 @@ def promise_refunds(
 def charge_downgrade_fee(
     event: Event, before: Registration, after: Registration, number: int, now_ms: int
 ) -> None:
-    """Apply the refund terms to the price difference when a holder changes to a cheaper ticket type."""
+    """Apply the refund terms to the price difference when a holder changes to a cheaper ticket type.
+
+    Otherwise a downgrade would avoid the cancellation fee. From €40 to €20 at a 75% refund, the fee is €5.
+    """
     old_ticket, new_ticket = (
         next(ticket for ticket in version.seats if ticket.number == number) for version in (before, after)
     )
@@ -153,25 +164,29 @@ def waive_undecided(event: Event, after: Registration) -> None:
 def retain_undecided(after: Registration) -> None:
     """Retain all undecided money as fees.
 
-    Late payments belong to no ticket (number 0), and are assigned to the last tickets first.
+    A payment that arrived after the cancellation belongs to no ticket, and is listed under number 0. It fills
+    up what each ticket may retain, last ticket first. A ticket's amount then becomes a downgrade fee, up to
+    its undecided price difference (`downgrade_minor`), and the rest becomes its cancellation fee.
     """
-    undecided = Counter[int]()
+    undecided_by_ticket = Counter[int]()
     for funds in () if after.account is UNSET else after.account.funds:
         if funds.pot is Pot.UNDECIDED:
-            undecided[funds.seat] += funds.amount_minor
+            undecided_by_ticket[funds.seat] += funds.amount_minor
     tickets = list(after.seats)
     for index, ticket in reversed(list(enumerate(tickets))):
-        late_minor = min(undecided[0], retainable_minor(after, ticket) - undecided[ticket.number])
-        undecided[0] -= late_minor
-        fee_minor = undecided[ticket.number] + late_minor
+        late_minor = min(
+            undecided_by_ticket[0], retainable_minor(after, ticket) - undecided_by_ticket[ticket.number]
+        )
+        undecided_by_ticket[0] -= late_minor
+        fee_minor = undecided_by_ticket[ticket.number] + late_minor
         if not fee_minor:
             continue
-        downgrade_minor = min(fee_minor, ticket.downgrade_minor or 0)
+        downgrade_part_minor = min(fee_minor, ticket.downgrade_minor or 0)
         tickets[index] = replace(
             ticket,
-            kept_minor=fee_minor - downgrade_minor if is_undecided(after, ticket) else ticket.kept_minor,
+            kept_minor=fee_minor - downgrade_part_minor if is_undecided(after, ticket) else ticket.kept_minor,
             downgrade_minor=UNSET,
-            downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) + downgrade_minor or UNSET,
+            downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) + downgrade_part_minor or UNSET,
         )
     after.seats = tuple(tickets)
 
@@ -264,7 +279,10 @@ def set_fees(after: Registration, fees: dict[int, int]) -> None:
 
 
 def _released_minor(event: Event, after: Registration) -> int:
-    """Return how much money the changes to the tickets release."""
+    """Return how much more money becomes refundable through the changes to the tickets.
+
+    `after.account` does not reflect these changes yet, so it is compared with that of a settled copy.
+    """
     trial = copy(after)
     settle(event, trial)
     if after.account is UNSET or trial.account is UNSET:

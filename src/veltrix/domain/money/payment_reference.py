@@ -4,8 +4,9 @@ A reference has four characters of the event's hash, the number of the registrat
 check character. The alphabet has 23 characters that cannot be confused. Because 23 is prime, the check
 detects every single wrong character and every swap of neighbours.
 
-When a whole registration is transferred, the new holder gets a longer reference that also encodes the number
-of previous holders. Each holder has a separate order id, so a reference identifies who is paying.
+If Ada passes her registration on to Ben, a refund must still go to whoever paid. So each holder has their own
+order id and reference. Ada's reference has 10 characters, or 12 for a very high ticket number. Ben's has 13,
+and also encodes that he is the second holder.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _SCRAMBLE_FACTOR: Final = 1_618_033  # neighbouring numbers get references that 
 _SHORT_LENGTH, _LONG_LENGTH = (_EVENT_CHARS + chars + 1 for chars in _NUMBER_CHARS)
 _LENGTHS: Final = (_SHORT_LENGTH, _LONG_LENGTH + 1, _LONG_LENGTH)
 """The lengths to try when parsing, in order. A later holder's reference has one extra character."""
-# the first number used for references after a transfer
+# Numbers below this are ticket numbers. The others combine a ticket number with a later holder's index.
 _LATER_HOLDER_BASE: Final = _BASE ** _NUMBER_CHARS[-1]
 _HOLDERS_PER_TICKET: Final = 64
 _LOOKALIKES: Final = str.maketrans({"B": "8", "G": "6", "V": "U"})
@@ -61,16 +62,18 @@ def payment_references(registration: Registration) -> list[str]:
 
 
 def payers_by_number(registration: Registration) -> dict[int, str]:
-    """Map the number in each of the registration's references to the order whose buyer was shown it.
+    """Map the number in each of the registration's references to the order id of the holder who saw it.
 
-    The order is "" if several people were shown it: rules 10 and earlier kept the reference after a transfer.
+    The id is "" if several people saw it, because older releases kept the reference when the holder changed.
     """
     orders = _holder_orders(registration)
     buyers = () if registration.account is UNSET else registration.account.buyers
     # Holders are numbered from 1. If the first recorded order is not the original buyer's, an unrecorded
     # transfer came before it, and both people saw the first reference.
-    version = next((buyer.holder for buyer in buyers if buyer.order == orders[0]), registration.holder)
-    if registration.held_since(version) != 1:
+    first_recorded_holder = next(
+        (buyer.holder for buyer in buyers if buyer.order == orders[0]), registration.holder
+    )
+    if registration.held_since(first_recorded_holder) != 1:
         orders[0] = ""
     return {_reference_number(registration, index): order for index, order in enumerate(orders)}
 
@@ -158,8 +161,8 @@ def _reference_number(registration: Registration, holder_index: int) -> int:
 def _encode(event: str, number: int) -> str:
     """Encode a number as a reference.
 
-    A later holder's reference has a deliberately wrong check character where a short reference would end, so
-    that it cannot be mistaken for one.
+    In a bank's text, nothing marks where a reference ends, and the parser tries 10 characters first. A later
+    holder's reference therefore gets an extra tenth character that is deliberately wrong as a check.
     """
     chars = next((chars for chars in _NUMBER_CHARS if number < _BASE**chars), _NUMBER_CHARS[-1])
     body = _event_part(event) + _digits(number * _SCRAMBLE_FACTOR % _BASE**chars, chars)

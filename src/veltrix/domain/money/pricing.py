@@ -1,8 +1,12 @@
-"""Computes ticket prices and price steps for the rules, the pages and the API.
+"""Computes what a selection of tickets costs, for the business rules, the pages and the API.
 
-Price steps are ticket types that follow each other (`after`), as a regular price follows an early one. A
-registration names the step of each ticket, so no rule ever moves a buyer to a higher price. Fields named
-`category` hold a ticket type or its key.
+Ticket types can form a chain of price steps: "regular" is sold `after` "early". Both take their seats from
+the hall's capacity pool, and "early" also has a small pool of its own. If Ada selects three tickets while one
+early seat is left, `quote` offers her early, regular, regular, and `price_lines` applies her discounts. She
+then orders exactly these types, so she is never moved to a higher price unasked.
+
+A group ticket that `admits` four people appears as four consecutive tickets, of which the first carries the
+price. Fields named `category` hold a ticket type or its key.
 """
 
 from __future__ import annotations
@@ -117,11 +121,11 @@ def price_lines(
     A ticket with its add-ons is one use of the access code. Each ticket gets the better of the code's
     discount and a quantity discount.
     """
-    covered = () if applied is None else _covered_tickets(spec, tickets, applied)
+    indexes_with_code = () if applied is None else _covered_tickets(spec, tickets, applied)
     lines = []
     group_starts = group_start_indexes(spec, (ticket.category for ticket in tickets))
     for index, ticket in enumerate(tickets):
-        code = applied.code if applied is not None and group_starts[index] in covered else None
+        code = applied.code if applied is not None and group_starts[index] in indexes_with_code else None
         for key in (ticket.category, *ticket.addons):
             ticket_type = spec.ticket_type(key)
             if ticket_type and key == ticket.category and group_starts[index] != index:
@@ -137,7 +141,7 @@ def price_lines(
                 uses_code = code is not None and (key == ticket.category or code.applies_to((key,)))
                 lines.append(QuoteLine(index, ticket_type, full_minor, price_minor, uses_code))
     if spec.quantity_discounts:
-        group = {
+        quantity_candidates = {
             index: (
                 line.category.key,
                 GroupPrice(line.full_minor, single_minor=line.price_minor, charged_minor=line.price_minor),
@@ -145,7 +149,7 @@ def price_lines(
             for index, line in enumerate(lines)
             if counts_for_quantity(line.category) and not line.is_included
         }
-        for index, price in group_prices(spec, spec.quantity_discounts, group).items():
+        for index, price in group_prices(spec, spec.quantity_discounts, quantity_candidates).items():
             lines[index] = lines[index]._replace(price_minor=price.charged_minor, group_price=price)
     return lines
 
@@ -170,18 +174,18 @@ def group_prices(
     The most expensive tickets count first, and discounts are never combined.
     """
     percents = dict.fromkeys(tickets, 0)
-    ranked = sorted(tickets, key=lambda key: -tickets[key][1].full_minor)
+    ranked = sorted(tickets, key=lambda ticket_id: -tickets[ticket_id][1].full_minor)
     for discount in discounts:
-        eligible = [key for key in ranked if discount.covers(tickets[key][0])]
+        eligible = [ticket_id for ticket_id in ranked if discount.covers(tickets[ticket_id][0])]
         # The discount applies from the ticket that reaches the minimum, or with `all_tickets` to all of them.
         from_minimum = eligible[discount.min_tickets - 1 :]
-        for key in eligible if from_minimum and discount.all_tickets else from_minimum:
-            percents[key] = max(percents[key], discount.percent)
+        for ticket_id in eligible if from_minimum and discount.all_tickets else from_minimum:
+            percents[ticket_id] = max(percents[ticket_id], discount.percent)
     prices = {}
-    for key, (type_key, price) in tickets.items():
+    for ticket_id, (type_key, price) in tickets.items():
         currency = (spec.ticket_type(type_key) or spec.categories[0]).currency
-        reduced_minor = price.full_minor - refund_minor(price.full_minor, percents[key], currency)
-        prices[key] = replace(price, charged_minor=min(price.single_minor, reduced_minor))
+        reduced_minor = price.full_minor - refund_minor(price.full_minor, percents[ticket_id], currency)
+        prices[ticket_id] = replace(price, charged_minor=min(price.single_minor, reduced_minor))
     return prices
 
 
@@ -199,10 +203,11 @@ def marginal_prices(
 def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> TicketType:
     """Return the ticket type priced for a late joiner, without the days over or refunded by `bought_ms`.
 
-    A day that is cancelled without a refund has no share in the price.
+    After two of eight evenings, €80 become €60. A day cancelled without a refund has no share in the price.
     """
     if not (spec.prorated and _is_fixed_price_ticket(ticket_type)):
         return ticket_type
+    # When each day stops being charged. A purchase at exactly `before_ms` still gets the refund, hence + 1.
     ends_ms = [
         min(day.ends_ms(spec.time_zone), day.refund.before_ms + 1)
         if day.refund
@@ -218,33 +223,32 @@ def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> Ticket
 
 
 def code_uses(spec: EventSpec, tickets: Sequence[TicketChoice]) -> dict[int, set[str]]:
-    """Return the ticket types that share one use of an access code, by the index of their group's first
-    ticket.
-    """
+    """Return the type keys that share each use of an access code, by the index of its first ticket."""
     uses: dict[int, set[str]] = {}
-    for first, ticket in zip(
+    for group_start, ticket in zip(
         group_start_indexes(spec, (ticket.category for ticket in tickets)), tickets, strict=True
     ):
-        uses.setdefault(first, set()).update((ticket.category, *ticket.addons))
+        uses.setdefault(group_start, set()).update((ticket.category, *ticket.addons))
     return uses
 
 
 def _covered_tickets(
     spec: EventSpec, tickets: Sequence[TicketChoice], applied: AppliedCode
 ) -> Collection[int]:
-    """Return the indexes of the tickets that the code's remaining uses cover, preferring those that
-    require it.
+    """Return the indexes of the tickets that the code's remaining uses cover.
+
+    If too few uses remain, tickets that cannot be bought without the code come first.
     """
-    keys = code_uses(spec, tickets)
+    uses = code_uses(spec, tickets)
     covered = [
         index
-        for index, type_keys in keys.items()
+        for index, type_keys in uses.items()
         if any(is_code_used_for(spec, applied.code, key) for key in type_keys)
     ]
     if applied.left is None or applied.left >= len(covered):
         return covered
     locked = locked_ticket_types(spec)
-    return sorted(covered, key=lambda index: locked.isdisjoint(keys[index]))[: max(0, applied.left)]
+    return sorted(covered, key=lambda index: locked.isdisjoint(uses[index]))[: max(0, applied.left)]
 
 
 def is_code_used_for(spec: EventSpec, code: AccessCode, key: str) -> bool:
@@ -373,7 +377,8 @@ def steps_on_sale(
 ) -> list[tuple[TicketType, list[str]]]:
     """Return the price steps from `key` on that are on sale now, each with the pools that limit it.
 
-    Pools shared with the next step are omitted, and the last step has none.
+    A pool shared with the next step is omitted: if it is full, the higher price has no seat either. The last
+    step is paired with itself, so it has no such pools and takes all remaining tickets.
     """
     steps = [
         step for step in price_steps(spec, key, code) if step.window is None or step.window.contains(now_ms)
@@ -399,13 +404,11 @@ def price_steps(spec: EventSpec, key: str, code: AccessCode | None = None) -> li
 
 
 def first_step(spec: EventSpec, key: str, code: AccessCode | None = None) -> str:
-    """Return the key of the earliest step that leads to this ticket type, which identifies the whole
-    chain.
-    """
+    """Return the key of the earliest price step that leads to this ticket type."""
     seen = {key}
     while (step := spec.ticket_type(key)) is not None and step.after is not None and step.after not in seen:
-        earlier = price_steps(spec, step.after, code)
-        if earlier[1:2] != [step] or not _may_substitute(spec, step, earlier[0], code):
+        chain = price_steps(spec, step.after, code)
+        if chain[1:2] != [step] or not _may_substitute(spec, step, chain[0], code):
             break
         key = step.after
         seen.add(key)

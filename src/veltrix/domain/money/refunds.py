@@ -1,8 +1,9 @@
 """Computes which percentage of the price is refunded for a cancelled ticket, and until when.
 
-Refund terms are a list of steps (`PromisedRefund`), each a percentage with a deadline. The terms at the time
-of purchase apply, or the event's current terms if they are better. To "return" a ticket means that its holder
-cancels it. A course is a series whose occurrences are sold only together.
+Refund terms are a list of steps (`PromisedRefund`), such as 100% until 1 May and 50% until 8 May. They are
+copied to `registration.payment.promised` at the purchase. If the organizer changes the terms later, the buyer
+gets whichever is better. If there were none at the purchase, `promised` is `UNSET` and the organizer decides
+case by case. To "return" a ticket means that its holder cancels it.
 """
 
 from __future__ import annotations
@@ -30,10 +31,11 @@ _SMALLEST_THREE_DECIMAL_AMOUNT: Final = 10
 
 
 class Course(NamedTuple):
-    """The start of a course, and until when it can be cancelled: see `course_returns_ms`."""
+    """The times that govern refunds for a course, a series of events that are sold only together."""
 
     starts_ms: int
     returns_ms: int
+    """The cancellation deadline; 0 if the course cannot be cancelled."""
 
     @classmethod
     def beginning_with(cls, first: EventSpec) -> Course:
@@ -68,9 +70,7 @@ def _current_terms_for(spec: EventSpec, registration: Registration) -> tuple[Pro
 
 
 def course_returns_ms(first: EventSpec) -> int:
-    """Return the cancellation deadline of a course with this first occurrence, or 0 if it cannot be
-    cancelled.
-    """
+    """Return the cancellation deadline of a course from its first event; 0 if it cannot be cancelled."""
     cancel_until_ms = first.cancellation_deadline_ms()
     if not first.returning:
         return 0
@@ -140,17 +140,15 @@ def used_tickets(registration: Registration) -> set[int]:
 
 
 def full_refund_for(spec: EventSpec, registration: Registration, now_ms: int) -> FullRefund | None:
-    """Return the full refund offered after the event moved, if it applies and the holder has an unused
-    ticket.
-    """
+    """Return the full refund offered after the event moved, if it applies and a ticket is still unused."""
     has_unused = len(used_tickets(registration)) < len(registration.tickets())
     return spec.full_refund if has_unused and has_full_refund_offer(spec, registration, now_ms) else None
 
 
 def bought_ms(registration: Registration) -> int:
     """The time of the purchase, even if the tickets were transferred since."""
-    since_ms = UNSET if registration.payment is UNSET else registration.payment.bought_ms
-    return registration.decided_ms if since_ms is UNSET else since_ms
+    original_purchase_ms = UNSET if registration.payment is UNSET else registration.payment.bought_ms
+    return registration.decided_ms if original_purchase_ms is UNSET else original_purchase_ms
 
 
 def may_return(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
@@ -164,7 +162,11 @@ def refund_minor(price_minor: int, percent: int, currency: str) -> int:
 
 
 def ticket_refund_minor(ticket: Ticket, percent: int) -> int:
-    """Return what is left to refund for a ticket if the terms promise this percentage."""
+    """Return what is left to refund for a ticket if the terms promise this percentage.
+
+    An earlier refund has lowered the price, and counts towards the promise: if €10 of €40 were refunded,
+    terms of 75% leave €20.
+    """
     refunded_minor = ticket.refunded_minor or 0
     return max(
         0, refund_minor(ticket.price_minor + refunded_minor, percent, ticket.currency) - refunded_minor

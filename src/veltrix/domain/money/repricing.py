@@ -1,12 +1,13 @@
 """Prices tickets that are added, changed or promoted from the waitlist, by the terms of the purchase.
 
-A ticket counts towards a quantity discount until its buyer returns it, even if it is transferred or the
-organizer cancels it. If a return costs the remaining tickets their discount, the lost discount is deducted
-from the refund. Suppose that tickets cost €10, or €8 each for three. Returning one of three raises the other
-two to €10, so the refund terms apply to only €4. The total never rises.
+The hard part is quantity discounts. Suppose that tickets cost €10, or €8 each for three. Each ticket's
+`group_price` remembers both amounts, as `single_minor` and `charged_minor` (in cents). Returning one of the
+three raises the other two to €10. These €4 come off the returned ticket's price, so the refund terms apply to
+only €4, and the total never rises. A ticket that is transferred, or that the organizer cancels, still counts
+towards the discount.
 
-`before` and `after` are a registration's old and new version; `after` is modified in place.
-`Registration.seats` holds the tickets. Amounts are in minor units (cents), and `UNSET` marks an absent field.
+`before` and `after` are a registration's old and new version; the tickets (`seats`) of `after` are modified
+in place. A group ticket, which admits several people, has nothing to do with `group_price`.
 """
 
 from __future__ import annotations
@@ -74,7 +75,7 @@ def add_priced_ticket(
     """Add a priced ticket to an order; for a group ticket, add every member.
 
     With `as_checkout`, the ticket is priced as in a new order: it is prorated as of now, and may earn the
-    order's other tickets a quantity discount. Rules versions without `Fix.UNIFORM_SALE_CHECKS` do neither.
+    order's other tickets a quantity discount. Older versions of the business rules do neither.
     """
     # `admits` is the number of people per ticket. A ticket type that admits nobody is a donation.
     ticket.donation = not ticket_type.admits or UNSET
@@ -94,9 +95,7 @@ def add_priced_ticket(
 def added_ticket_minor(
     event: Event, order: Registration, ticket_type: TicketType, now_ms: int, *, as_checkout: bool
 ) -> int:
-    """Return how much `add_priced_ticket` would add to the total; a quantity discount can make it
-    negative.
-    """
+    """Return what `add_priced_ticket` would add to the total; a quantity discount can make it negative."""
     draft = replace(order)
     add_priced_ticket(
         event,
@@ -114,8 +113,7 @@ def _prices_minor(order: Registration) -> int:
 
 
 def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> None:
-    """Reprice an order that gets its seats after the event began, so that it pays only for the remaining
-    days.
+    """Charge an order that leaves the waitlist after the event began only for the remaining days.
 
     The original list prices and access codes still apply, and the total never rises.
     """
@@ -179,17 +177,18 @@ def reprice_after_return(
     Return a copy of `before` in which the returned tickets' prices are reduced by the discount that the other
     tickets lose.
     """
-    returned = {
+    returned_prices = {
         ticket.number: ticket.price_minor
         for ticket in before.seats
         if ticket.number in numbers and ticket.group_price
     }
-    if not returned:
+    if not returned_prices:
         return before
     after.seats = tuple(
-        replace(ticket, group_price=UNSET) if ticket.number in returned else ticket for ticket in after.seats
+        replace(ticket, group_price=UNSET) if ticket.number in returned_prices else ticket
+        for ticket in after.seats
     )
-    deductions = _raise_prices(event, after, returned)
+    deductions = _raise_prices(event, after, returned_prices)
     after.seats = _with_lower_prices(after.seats, deductions)
     return replace(before, seats=_with_lower_prices(before.seats, deductions))
 
@@ -228,16 +227,17 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
     for index, ticket in enumerate(tickets):
         if not (ticket.active and (old_price := ticket.group_price)):
             continue
-        lost_minor = prices[ticket.number].charged_minor - old_price.charged_minor
-        increase_minor = _scale_discount_change(event, after, ticket, old_price, lost_minor)
-        if (part_minor := min(remaining_minor, increase_minor)) > 0:
+        lost_discount_minor = prices[ticket.number].charged_minor - old_price.charged_minor
+        increase_minor = _scale_discount_change(event, after, ticket, old_price, lost_discount_minor)
+        if (applied_minor := min(remaining_minor, increase_minor)) > 0:
             new_price = replace(
-                old_price, charged_minor=old_price.charged_minor + lost_minor * part_minor // increase_minor
+                old_price,
+                charged_minor=old_price.charged_minor + lost_discount_minor * applied_minor // increase_minor,
             )
             tickets[index] = replace(
-                ticket, price_minor=ticket.price_minor + part_minor, group_price=new_price
+                ticket, price_minor=ticket.price_minor + applied_minor, group_price=new_price
             )
-            remaining_minor -= part_minor
+            remaining_minor -= applied_minor
     after.seats = tuple(tickets)
     return dict(take_in_order(total_minor - remaining_minor, returned.items()))
 
@@ -245,7 +245,12 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
 def _scale_discount_change(
     event: Event, order: Registration, ticket: Ticket, price: GroupPrice, change_minor: int
 ) -> int:
-    """Scale a lost or gained discount by how much the ticket's price has fallen, such as by refunded days."""
+    """Scale a lost or gained discount by how much the ticket's price has fallen, such as by refunded days.
+
+    If an €8 ticket now costs €4, a lost discount of €2 adds €1. The result is rounded down to a payable
+    amount, and never lifts the ticket above its price without the discount. A ticket that the discount made
+    free gives no ratio, so its refunded days are deducted directly.
+    """
     if not price.charged_minor:
         return less_refunded_days(event, order, replace(ticket, price_minor=change_minor)).price_minor
     coin = coin_minor(ticket.currency)

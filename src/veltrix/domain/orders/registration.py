@@ -8,7 +8,7 @@ are not frozen, because that would make creating them three times slower, and ev
 Personal data is only in the encrypted `box`.
 
 Fields that are `UNSET` by default were added after the first release. Unset ones are not written, so stored
-registrations keep their bytes.
+registrations keep their bytes. "Rules 10" is version 10 of the business rules.
 """
 
 from __future__ import annotations
@@ -151,19 +151,7 @@ class Visits:
 
 @dataclass(slots=True)
 class Ticket:
-    """A ticket, or an add-on to one. `number` is unique in the event; `holder` rises with each transfer.
-
-    - `box` is set if the attendee was registered with their own address, or received only this ticket.
-    - `person` is the keyed hash of that address.
-    - `code` is the access code that unlocked or discounted it. A ticket with its add-ons is one use.
-    - `passed_on` means that it was transferred to a registration of its own.
-    - `checked_in_ms` is the first check-in, and `visits` has an entry for each check-in list used.
-    - `kept_minor` is the cancellation fee, once decided. The rest of the price is refunded.
-    - `promised_minor` is the refund guaranteed at cancellation while the fee is undecided.
-    - `claimed` means that `holder` has risen without a transfer to somebody else.
-    - `renewed` lists the holder versions that replaced only the ticket code, not the link.
-    - `paid_by` lists the payment parts that paid for it, oldest first, even if refunded (since rules 10).
-    """
+    """A ticket, or an add-on to one. `number` is unique in the event."""
 
     number: int
     category: str
@@ -171,18 +159,29 @@ class Ticket:
     currency: str
     active: bool = True
     holder: int = 1
+    """The holder version: a counter that rises with each transfer, which voids older codes and links."""
     checked_in_ms: int | None = None
     box: EncryptedPayload | None = None
+    """The attendee's data, if they were registered with their own address or received only this ticket."""
     addon: AddOn | UnsetType = UNSET
     person: str | UnsetType = UNSET
+    """The keyed hash of the attendee's own address."""
     code: str | UnsetType = UNSET
+    """The access code that unlocked or discounted the ticket. A ticket with its add-ons is one use."""
     passed_on: bool | UnsetType = UNSET
+    """Whether the ticket was transferred to a registration of its own."""
     visits: tuple[Visits, ...] | UnsetType = UNSET
+    """The check-ins on each check-in list. `checked_in_ms` is the first of all."""
     kept_minor: int | UnsetType = UNSET
+    """The cancellation fee: 0 for a full refund, and unset until a fee is decided."""
     claimed: bool | UnsetType = UNSET
+    """Whether `holder` has risen without a transfer to somebody else."""
     promised_minor: int | UnsetType = UNSET
+    """The refund guaranteed at cancellation while the fee is undecided."""
     renewed: tuple[int, ...] | UnsetType = UNSET
+    """The holder versions that replaced only the ticket code, not the link."""
     paid_by: tuple[Money, ...] | UnsetType = UNSET
+    """The payment parts that paid for the ticket, oldest first, even if refunded (since rules 10)."""
     downgrade_fee_minor: int | UnsetType = UNSET
     """What is retained of the difference after a change to a cheaper ticket type."""
     downgrade_minor: int | UnsetType = UNSET
@@ -235,9 +234,7 @@ class Ticket:
 
     @property
     def is_of_former_holder(self) -> bool:
-        """Whether the ticket ended before its registration was transferred, so the new holder must not see
-        it.
-        """
+        """Whether the ticket ended before its registration was transferred. The new holder never sees it."""
         return not self.active and self.ended_before_transfer is True
 
     @property
@@ -295,28 +292,26 @@ LEGACY_INVOICE_DATE_OFFSET: Final = 1_000
 
 @dataclass(frozen=True, slots=True)
 class InvoiceLine:
-    """An invoice line for identical tickets, with their displayed `title` and unit price including tax.
-
-    - `seats` holds ticket numbers, which survive transfers and rebookings. See the offsets above.
-    - `tax_bp` is the tax rate in hundredths of a percent.
-    - `worth_minor` is the value received, if the rest of the price is a donation.
-    - `kept` marks a cancellation fee, which may still be refunded if it is `undecided`.
-    - `day` is the line's date on an invoice for several occurrences.
-    - `event` is set on lines of other registrations (since rules 11).
-    - `downgrade` marks a fee for a change to a cheaper ticket (since rules 11).
-    """
+    """An invoice line for identical tickets, with their displayed `title` and unit price including tax."""
 
     title: str
     category: str
     seats: tuple[int, ...]
+    """The ticket numbers, which survive transfers and rebookings. See the offsets above."""
     price_minor: int
     tax_bp: int = 0
+    """The tax rate in hundredths of a percent."""
     worth_minor: int | UnsetType = UNSET
+    """The value received, if the rest of the price is a donation."""
     kept: bool | UnsetType = UNSET
+    """Whether the line is a cancellation fee, which may still be refunded if it is `undecided`."""
     day: str | UnsetType = UNSET
+    """The line's date on an invoice for several occurrences of a series."""
     undecided: bool | UnsetType = UNSET
     event: str | UnsetType = UNSET
+    """The event id, on lines of other registrations (since rules 11)."""
     downgrade: bool | UnsetType = UNSET
+    """Whether the line is a fee for a change to a cheaper ticket (since rules 11)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -445,44 +440,43 @@ class FormerHolder:
 
 @dataclass(slots=True)
 class Registration:
-    """The state of one registration (order). `version` counts its recorded changes, from 1.
-
-    - `arrival` is its command's log position, which orders the waitlist. An approval or draw can replace it.
-    - `person` is the keyed hash of the contact's e-mail address.
-    - `hold_number` counts the holds (temporary reservations), and `hold_deadline_ms` is log time.
-    - A confirmed registration has a deadline only while add-ons are held: the earliest of their deadlines.
-    - `invoices` holds all documents, oldest first. `invoice_wish` is kept until the first is issued.
-    - `booking` is an id shared by the registrations for occurrences that were booked together.
-    - `from_booking` is the booking from which a transferred ticket came (since rules 9).
-    - `card` is set once a purchased pass is used or changed, and `visit` if a pass paid for this order.
-    - `holder` is the holder version, which rises with each transfer and so invalidates older links.
-    - `corrected` lists the holder versions that only corrected the holder's address (since rules 9).
-    """
+    """The state of one registration (order). `version` counts its recorded changes, from 1."""
 
     id: str
     event: str
     arrival: int
+    """The request's log position, which orders the waitlist. An approval or draw can replace it."""
     status: RegistrationStatus
     person: str
+    """The keyed hash of the e-mail address of the contact, the person who registered."""
     box: EncryptedPayload
     seats: tuple[Ticket, ...]
     decided_ms: int
     changed_ms: int
     version: int = 1
     holder: int = 1
+    """The holder version, which rises with each transfer and so invalidates older links."""
     source: Source = Source.PUBLIC
     access_code: str | None = None
     hold_number: int = 0
+    """Counts the holds (temporary reservations), so that an outdated expiry is ignored."""
     hold_deadline_ms: int | None = None
+    """When the hold ends. For a confirmed registration, the earliest deadline of its held add-ons."""
     external_ref: str | None = None
     payment: Payment | UnsetType = UNSET
     invoices: tuple[Invoice, ...] | UnsetType = UNSET
+    """All invoices and credit notes, oldest first. `invoice_wish` is kept until the first is issued."""
     invoice_wish: InvoiceWish | UnsetType = UNSET
     booking: str | UnsetType = UNSET
+    """An id shared by the registrations for occurrences of a series that were booked together."""
     card: Pass | UnsetType = UNSET
+    """The state of the passes bought with this registration, once one is used or changed."""
     visit: PassVisit | UnsetType = UNSET
+    """Set if a pass paid for this registration."""
     corrected: tuple[int, ...] | UnsetType = UNSET
+    """The holder versions that only corrected the holder's address (since rules 9)."""
     from_booking: str | UnsetType = UNSET
+    """The booking from which a transferred ticket came (since rules 9)."""
     account: Account | UnsetType = UNSET
     """The account, to be read through `domain/statement.py`.
 
@@ -514,7 +508,10 @@ class Registration:
         return self.arrival if self.entry is UNSET else self.entry.arrival
 
     def held_since(self, holder: int) -> int:
-        """Return the first holder version of the person who had version `holder`; 1 for the first holder."""
+        """Return the first holder version of the person who had version `holder`; 1 for the first holder.
+
+        If Ada (1) transfers to Ben (2), whose address is then corrected (3), the result for 3 is 2.
+        """
         while holder in (self.corrected or ()):
             holder = version_before(holder, self.holder_skips)
         return 1 if version_before(holder, self.holder_skips) == 0 else holder
@@ -603,9 +600,7 @@ class Registration:
         return [ticket for ticket in self.seats if ticket.active and ticket.addon is UNSET]
 
     def group_of(self, ticket: Ticket) -> list[Ticket]:
-        """Return all members of this group ticket, the priced one first, or just the ticket if it has no
-        group.
-        """
+        """Return a group ticket's members, the priced one first, or just the ticket if it has no group."""
         leader_number = ticket.part_of or ticket.number
         return [other for other in self.seats if leader_number in (other.number, other.part_of)]
 
