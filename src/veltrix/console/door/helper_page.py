@@ -1,8 +1,10 @@
 """The check-in page that door staff ("helpers") use on their phones, and the JSON endpoints that it calls.
 
-A helper opens a link from the organizer, which registers the phone as a door device. The page keeps a copy of
-the ticket list, so that it also works offline. In the JSON, `seats` are tickets, `categories` are ticket
-types, and a `date` is one occurrence of a series.
+A helper opens a link from the organizer and enters a name. This registers the phone as a door device of one
+event, and stores the device's secret in a cookie. The page (`door.js`) then downloads the settings and the
+ticket list, so that it also works offline, polls for changed tickets, and posts its scans.
+
+In a series, each occurrence is an event of its own. A link for a series lets the helper choose one.
 """
 
 from __future__ import annotations
@@ -118,25 +120,26 @@ class HelperPages:
     async def join(self, request: HttpRequest) -> HttpResponse:
         """Register this browser as a door device of the event."""
         access = self._devices.access
-        event = request.params["event"]
+        event_id = request.params["event"]
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         raw = await request.body(self.console.settings.current.body_max_bytes)
         fields = dict(parse_qsl(raw.decode("latin-1"), max_num_fields=_FIELDS_MAX))
         name = fields.get("name", "").strip()
-        event = fields.get("date", event)
-        cached_event = await self._event_cache.find(event)
+        event_id = fields.get("date", event_id)  # the chosen occurrence of a series
+        cached_event = await self._event_cache.find(event_id)
         link = await access.find_link(cached_event, request.params["secret"])
         if link is None:
             return await self._render_join_form(request)
-        existing = await self._devices.find_helper(request, event) if link.value.series else None
-        if existing and (existing.device.value.link, existing.device.value.name) == (link.id, name):
-            return self.redirect_to_check_in(event, existing.secret, link.value.until_ms)
+        # A helper who switches back to an occurrence keeps the device that is already registered for it.
+        joined = await self._devices.find_helper(request, event_id) if link.value.series else None
+        if joined and (joined.device.value.link, joined.device.value.name) == (link.id, name):
+            return self.redirect_to_check_in(event_id, joined.secret, link.value.until_ms)
         user_agent = request.headers.get(b"user-agent", b"").decode("latin-1")
         try:
-            secret = await access.join(cached_event, link, name, user_agent)
+            device_secret = await access.join(cached_event, link, name, user_agent)
         except Problem as problem:
             return await self._render_join_form(request, name, problem)
-        return self.redirect_to_check_in(event, secret, link.value.until_ms)
+        return self.redirect_to_check_in(event_id, device_secret, link.value.until_ms)
 
     def redirect_to_check_in(self, event: str, secret: str, until_ms: int) -> HttpResponse:
         """Set the device cookie and redirect to the check-in page."""
@@ -155,21 +158,23 @@ class HelperPages:
         title = cached_event.event.spec.title.best(language)
         spec = cached_event.event.spec
         fmt = Formatter(language, self.console.clock.now_ms())
-        running_since_ms = fmt.now_ms - (spec.ends_ms() - spec.starts_ms())
-        all_dates = await self._devices.access.dates_of(
+        # An occurrence that started more than the event's duration ago has ended. The form offers the others
+        # or, if none is left, the last occurrence.
+        ended_cutoff_ms = fmt.now_ms - (spec.ends_ms() - spec.starts_ms())
+        occurrences = await self._devices.access.dates_of(
             cached_event.event.organizer, link.value.series if link else ""
         )
         upcoming = [
-            date
-            for date in all_dates
-            if not date.cancelled and instant_ms(date.starts, spec.time_zone) > running_since_ms
+            occurrence
+            for occurrence in occurrences
+            if not occurrence.cancelled and instant_ms(occurrence.starts, spec.time_zone) > ended_cutoff_ms
         ]
-        dates = [
-            (date.event, fmt.when(date.starts, spec.time_zone, short=True))
-            for date in upcoming or all_dates[-1:]
+        occurrence_options = [
+            (occurrence.event, fmt.when(occurrence.starts, spec.time_zone, short=True))
+            for occurrence in upcoming or occurrences[-1:]
         ]
-        if dates and (existing := await self._devices.find_helper(request, cached_event.event.id)):
-            name = name or existing.device.value.name
+        if occurrence_options and (joined := await self._devices.find_helper(request, cached_event.event.id)):
+            name = name or joined.device.value.name
         faults = {} if problem is None else faults_of(problem, language)
         response = self.console.render(
             request,
@@ -179,7 +184,7 @@ class HelperPages:
             name=name,
             faults=faults,
             closed=False,
-            dates=dates,
+            dates=occurrence_options,
         )
         response.status = 410 if link is None else 200 if problem is None else problem.status
         return response
@@ -204,7 +209,9 @@ class HelperPages:
         )
 
     async def other_dates_path(self, helper: Helper) -> str:
-        """The page on which a helper chooses another date; empty unless the link is for a series."""
+        """Return the path at which a helper chooses another occurrence; empty unless the link is for a
+        series.
+        """
         event = helper.cached_event.event
         device = helper.device.value
         link = (
@@ -226,7 +233,8 @@ class HelperPages:
         query = {"limit": str(limits.PAGE_MAX_ROWS)} | ({"cursor": cursor} if cursor else {})
         response = await helper.api.send("GET", f"/v1/events/{event.id}/check-ins", query=query)
         assert isinstance(response, HttpResponse), "this operation does not stream"
-        # Every phone polls each second, so append to the JSON instead of decoding it.
+        # The page reloads its settings when the event's version changes. Every phone polls each second, so
+        # the version is spliced in before the closing brace instead of decoding the JSON.
         response.body = response.body[:-1] + b',"version":%d}' % event.version
         return response
 
@@ -241,27 +249,30 @@ class HelperPages:
     async def find(self, request: HttpRequest) -> HttpResponse:
         """Search registrations by e-mail address, since phones do not store addresses.
 
-        `ticketless_names` in the response names matching contacts who no longer have a valid ticket.
+        `gone` in the response names matching contacts who no longer have a valid ticket, by registration id.
         """
         helper = await self._devices.require_helper(request)
-        words = (
+        search_words = (
             (await request.json(_search_decoder, self.console.settings.current.body_max_bytes))
             .text.casefold()
             .split()
         )
         path = f"/v1/events/{helper.cached_event.event.id}/registrations"
         page = await self._devices.read_only_api(helper, request).read(
-            RegistrationPage, path, q=" ".join(words), limit=_RESULTS_MAX
+            RegistrationPage, path, q=" ".join(search_words), limit=_RESULTS_MAX
         )
-        matches = [order for order in page.items if all(word in _addresses(order) for word in words)]
+        # The API also matches names, which the phone can search in its own copy of the ticket list.
+        matches = [order for order in page.items if all(word in _addresses(order) for word in search_words)]
         ticketless_names = (
-            {order.id: _name_if_ticketless(order, words) for order in page.items} if words else {}
+            {order.id: _name_if_ticketless(order, search_words) for order in page.items}
+            if search_words
+            else {}
         )
         matches += [order for order in page.items if ticketless_names.get(order.id) and order not in matches]
         return json_response(
             {
-                "registrations": [order.id for order in matches] if words else [],
-                "gone": {key: names for key, names in ticketless_names.items() if names},
+                "registrations": [order.id for order in matches] if search_words else [],
+                "gone": {registration_id: name for registration_id, name in ticketless_names.items() if name},
             }
         )
 
@@ -325,24 +336,24 @@ class HelperPages:
 
         Helpers are redirected to the check-in page. Other visitors see only the event and the ticket code.
         """
-        ticket = request.params["ticket"].upper()
-        event = read_short_event(request.params["code"].upper())
-        if event is None:
+        ticket_code = request.params["ticket"].upper()
+        event_id = read_short_event(request.params["code"].upper())
+        if event_id is None:
             raise Problem("invalid_ticket")
-        if await self._devices.find_helper(request, event) is not None:
+        if await self._devices.find_helper(request, event_id) is not None:
             return HttpResponse(
-                303, b"", [(b"location", f"/door/{event}#{ticket}".encode()), *SECURITY_HEADERS], HTML
+                303, b"", [(b"location", f"/door/{event_id}#{ticket_code}".encode()), *SECURITY_HEADERS], HTML
             )
-        cached_event = await self._event_cache.find(event)
-        claim = await verify_ticket(self._links, self._queries, event, ticket)
-        if claim is None or cached_event.event.status is EventStatus.DRAFT:
+        cached_event = await self._event_cache.find(event_id)
+        verified_code = await verify_ticket(self._links, self._queries, event_id, ticket_code)
+        if verified_code is None or cached_event.event.status is EventStatus.DRAFT:
             raise Problem("invalid_ticket")
         spec = cached_event.event.spec
         language = self.console.language(request)
         title = spec.title.best(language)
         venue = "" if spec.venue is None else spec.venue.best(language)
         return self.console.render(
-            request, "ticket_link.html", ticket=ticket, spec=spec, title=title, venue=venue
+            request, "ticket_link.html", ticket=ticket_code, spec=spec, title=title, venue=venue
         )
 
     async def _settings(self, helper: Helper, request: HttpRequest) -> dict[str, Any]:
@@ -352,8 +363,8 @@ class HelperPages:
         language = self.console.language(request)
         spec = event.spec
         now_ms = self.console.clock.now_ms()
-        view = await self._queries.event(event.id)
-        free = {} if view is None else {pool.key: pool.free for pool in view.pools}
+        event_view = await self._queries.event(event.id)
+        free_seats_by_pool = {} if event_view is None else {pool.key: pool.free for pool in event_view.pools}
         fmt = Formatter(language, now_ms)
         list_titles = _day_titles(spec, fmt) | row_titles(spec, fmt)
         lists = [
@@ -372,9 +383,11 @@ class HelperPages:
         ]
         return {
             "event": event.id,
+            # The short form of the event's id that the URLs in QR codes use.
             "short": short_event(event.id),
             "version": event.version,
             "title": _title_with_date(spec, fmt),
+            # The placeholder name on tickets without a name, by which the page finds them.
             "nameless": texts(language_of(spec.title.default), "documents")["door"]["nameless"],
             "time_zone": spec.time_zone,
             "language": language,
@@ -383,6 +396,7 @@ class HelperPages:
                 ticket_type.currency: MINOR_DIGITS.get(ticket_type.currency, 2)
                 for ticket_type in spec.categories
             },
+            # The prefix of the ids that the page gives to its scans.
             "device": device.id[-12:],
             "name": device.value.name,
             "until_ms": device.value.until_ms,
@@ -391,9 +405,11 @@ class HelperPages:
                 ticket_type.key: ticket_type.title.best(language) for ticket_type in spec.categories
             },
             "lists": lists,
+            # Whether the helper can check people in without choosing a list.
             "has_entrance": not (spec.days or spec.check_in_lists) and helper.may_use(None),
             **slot_settings(spec, language),
-            **sale_settings(spec, now_ms, free),
+            **sale_settings(spec, now_ms, free_seats_by_pool),
+            # Whether the page offers payment by card terminal, in cash and online.
             "terminal": spec.payment is not None,
             "cash": spec.payment is not None and spec.payment.cash_at_door,
             "online": await self._online_sales.accepts_real_payments(event),
@@ -429,7 +445,7 @@ def _name_if_ticketless(registration: RegistrationOut, words: list[str]) -> str:
     contact, tickets = registration.contact, registration.seats
     if not contact or not matches_search(f"{contact.name} {contact.email}", " ".join(words)):
         return ""
-    own_tickets = [ticket for ticket in tickets if ticket.addon_to is UNSET]
+    own_tickets = [ticket for ticket in tickets if ticket.addon_to is UNSET]  # without add-ons
     own_tickets = [ticket for ticket in own_tickets if (ticket.attendee or contact).name == contact.name]
     return contact.name if own_tickets and all(ticket.status == "cancelled" for ticket in own_tickets) else ""
 

@@ -1,8 +1,10 @@
 """The organizer's check-in tab of an event.
 
-It manages the links that give door staff ("helpers") access, their phones (door devices), and the check-in
-lists, which define which tickets are admitted, when and how often. Members can also check a ticket in by
-typing its code.
+The organizer creates a link here and sends it to door staff ("helpers"). Each phone that opens the link
+becomes a door device, which can scan tickets. The tab also edits the check-in lists, which define which
+tickets are admitted, when and how often, such as "Lunch: VIP tickets, once, from 12:00".
+
+The signed-in member of the organizer's team (`visitor`) can also check a ticket in by typing its code.
 """
 
 from __future__ import annotations
@@ -64,9 +66,10 @@ class DoorPages:
                 for check_in_list in event.check_in_lists
                 if not is_over(check_in_list.closes_at, visitor.fmt.now_ms)
             )
+            # Preselect the current day's list, or else the first list that has not closed.
             fields = {"list": day.key if day else next(unclosed_list_keys, "")}
             return _render(visitor, "check_ticket.html", event, seat=None, fields=fields)
-        if dialog == "takings":
+        if dialog == "takings":  # the money that each device has collected
             summary = await visitor.api.read(DoorSummaryOut, f"/v1/events/{event.id}/door-summary")
             names = {
                 device: await self._devices.access.device_name(visitor.member.organizer, device)
@@ -107,8 +110,9 @@ class DoorPages:
         try:
             ticket = await visitor.api.call(CheckedIn, "POST", f"/v1/events/{event.id}/check-ins", scan)
         except Problem as problem:
-            reason = Problem(Refusal.UNKNOWN_SEAT) if scan_result(problem) == "cancelled" else problem
-            faults = {"ticket": " ".join(visitor.faults(reason).values())}
+            # Every refusal that means a cancelled ticket gets the same message.
+            shown_problem = Problem(Refusal.UNKNOWN_SEAT) if scan_result(problem) == "cancelled" else problem
+            faults = {"ticket": " ".join(visitor.faults(shown_problem).values())}
             # `members` holds the additional JSON fields of the error response.
             if first_check_in := problem.members.get("checked_in"):
                 when = visitor.fmt.ago(first_check_in.time, event.time_zone, with_time=True)
@@ -121,7 +125,7 @@ class DoorPages:
                 )
                 faults["ticket"] = visitor.text["door"]["wrong_day"].format(days=", ".join(days))
             return _render(
-                visitor, "check_ticket.html", event, reason, seat=None, fields=fields, faults=faults
+                visitor, "check_ticket.html", event, shown_problem, seat=None, fields=fields, faults=faults
             )
         spec = (await self._event_cache.latest(event.id)).event.spec
         slots = _slots_at_door(spec, ticket, fields.get("list", ""))
@@ -139,9 +143,9 @@ class DoorPages:
     async def open_on_this_device(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
         """Open the check-in page on this device, under the member's name, until they sign out."""
         event = await read_event(visitor)
-        existing = await self._devices.find_helper(visitor.request, event.id)
-        if existing is not None:
-            await self._devices.access.bind_to_session(existing.device, visitor.visit.session)
+        helper = await self._devices.find_helper(visitor.request, event.id)
+        if helper is not None:
+            await self._devices.access.bind_to_session(helper.device, visitor.visit.session)
             return visitor.redirect(f"/door/{event.id}")
         cached_event = await self._event_cache.find(event.id)
         name = self.console.sign_ins.profile(visitor.member).name or visitor.member.organizer
@@ -163,34 +167,37 @@ class DoorPages:
         try:
             if action == "link":
                 lists = [key for key in _list_titles(visitor, event) if fields.get(f"list.{key}")]
-                switches = {name: bool(fields.get(name)) for name in ("all_dates", "may_sell", "may_refund")}
+                permissions = {
+                    name: bool(fields.get(name)) for name in ("all_dates", "may_sell", "may_refund")
+                }
                 body, key = (
-                    {"label": fields.get("label", ""), "lists": lists, **switches},
+                    {"label": fields.get("label", ""), "lists": lists, **permissions},
                     fields.get("key", ""),
                 )
                 link = await visitor.api.call(DoorLinkOut, "POST", f"{path}/doors", body, key=key)
                 return _render(
                     visitor, "door_link.html", event, link=link, qr=qr_code(link.url), changed=True
                 )
-            if action == "end":
+            if action == "end":  # revoke a link or a device
                 await visitor.api.delete(f"{path}/doors/{fields.get('door', '')}")
             elif action == "days":
-                if (people := await count_recipients(visitor, event)) and not has_confirmed(fields):
+                if (recipient_count := await count_recipients(visitor, event)) and not has_confirmed(fields):
                     return ask_confirmation(
                         visitor,
                         event,
                         fields,
                         "move_event",
-                        people,
+                        recipient_count,
                         back_url=f"/console/events/{event.id}/door",
                     )
                 await visitor.api.patch(
                     path, {"days": event.days or _suggested_days(event)}, version=event.version
                 )
             else:
-                changed = _changed_lists(event, fields)
-                await visitor.api.patch(path, {"check_in_lists": changed}, version=event.version)
+                check_in_lists = _changed_lists(event, fields)
+                await visitor.api.patch(path, {"check_in_lists": check_in_lists}, version=event.version)
         except Problem as problem:
+            # These actions have no dialog in which to show the error.
             if action not in _DIALOG_TEMPLATES or fields.get("remove"):
                 return await self._page(visitor, event, problem)
             default_field = "label" if action == "link" else "title"
@@ -204,11 +211,12 @@ class DoorPages:
     async def _page(
         self, visitor: Visitor, event: EventOut, problem: Problem | None = None, link: str = ""
     ) -> HttpResponse:
+        """Render the tab or, if `link` is the id of a helper link, that link's QR code."""
         doors = DoorsOut([], [], [])
         if visitor.api.may(Scope.WRITE):
             doors = await visitor.api.read(DoorsOut, f"/v1/events/{event.id}/doors")
-        if shown := next((candidate for candidate in doors.links if candidate.id == link), None):
-            return _render(visitor, "door_link.html", event, link=shown, qr=qr_code(shown.url))
+        if shown_link := next((candidate for candidate in doors.links if candidate.id == link), None):
+            return _render(visitor, "door_link.html", event, link=shown_link, qr=qr_code(shown_link.url))
         return _render(
             visitor,
             "door.html",
@@ -240,38 +248,42 @@ def _render(
 
 
 def _slots_at_door(spec: EventSpec, ticket: CheckedIn, list_key: str) -> list[Slot]:
-    """Return the ticket's time slots that belong to this check-in list or, if there are none, its entry
-    slots.
+    """Return the ticket's booked time slots that matter at this check-in list.
+
+    A `row` is a sequence of slots, such as hourly guided tours. At the tours' own list, which has the row's
+    key, the booked tour matters. Elsewhere, the entry times booked with the ticket type itself matter.
     """
     slots = [slot for key in ticket.slots or () if (slot := find_slot(spec, key))]
-    in_row = [slot for slot in slots if slot.row.key == list_key]
-    return in_row or [slot for slot in slots if ticket.category in slot.row.categories]
+    slots_of_list = [slot for slot in slots if slot.row.key == list_key]
+    return slots_of_list or [slot for slot in slots if ticket.category in slot.row.categories]
 
 
 def _time_warning(visitor: Visitor, slots: list[Slot]) -> str:
     """Return a warning if the guest is early or late for their slots. Mirrors `offTime` in door.js."""
     now_ms = visitor.fmt.now_ms
-    upcoming = [slot for slot in slots if now_ms < slot.ends_ms]
-    if not slots or any(slot.starts_ms - limits.SLOT_EARLY_MS <= now_ms for slot in upcoming):
+    unfinished_slots = [slot for slot in slots if now_ms < slot.ends_ms]
+    if not slots or any(slot.starts_ms - limits.SLOT_EARLY_MS <= now_ms for slot in unfinished_slots):
         return ""
-    return str(visitor.text["doors"]["early" if upcoming else "late"])
+    return str(visitor.text["doors"]["early" if unfinished_slots else "late"])
 
 
 def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
-    """Return the titles of all check-in lists by key: event days, custom lists, and add-ons with time
-    slots.
+    """Return the titles of all check-in lists by key.
+
+    Besides the organizer's own lists, there is one for each day of a multi-day event, and one for each
+    programme item whose time slots are sold as an add-on.
     """
     fmt = visitor.fmt
-    cancelled = {day.key for day in event.days if day.cancelled}
+    cancelled_day_keys = {day.key for day in event.days if day.cancelled}
     titles = {day.key: fmt.when(day.starts_at, event.time_zone, short=True) for day in event.days}
     titles |= {
         check_in_list.key: text_of(check_in_list.title, visitor) for check_in_list in event.check_in_lists
     }
-    extras = {ticket_type.key for ticket_type in event.categories if not ticket_type.is_for_people}
+    addon_keys = {ticket_type.key for ticket_type in event.categories if not ticket_type.is_for_people}
     for item in event.programme:
-        if item.slots and item.slots.categories[0] in extras:
+        if item.slots and item.slots.categories[0] in addon_keys:
             titles[item.slots.key] = f"{text_of(item.title, visitor)} · {item.time}"
-    return {key: title for key, title in titles.items() if key not in cancelled}
+    return {key: title for key, title in titles.items() if key not in cancelled_day_keys}
 
 
 def _suggested_days(event: EventOut) -> list[dict[str, str]]:

@@ -1,6 +1,11 @@
 """Processes ticket scans from the phones of door staff ("helpers"), including batches made offline.
 
-In the JSON, `seat` is a ticket's number, `category` its ticket type, and `spot` its reserved seat.
+Each scan becomes a request to the check-in API. The response is reduced to a short result name, such as "in"
+or "used", for which the phone has a text.
+
+An offline phone admits people from its own copy of the ticket list, and sends the scans later. If two such
+phones admitted the same ticket, the API refuses the second scan. The guest is already inside by then, so the
+refusal is recorded as a conflict for the organizer.
 """
 
 from __future__ import annotations
@@ -29,20 +34,20 @@ RESULT_BY_PROBLEM_CODE: Final[dict[str, str]] = {
     Refusal.EVENT_CANCELLED: "event_cancelled",
     Refusal.UNKNOWN_SEAT: "cancelled",
     Refusal.TICKET_REPLACED: "transferred",
-    Refusal.PRACTICE_TICKET: "practice",
+    Refusal.PRACTICE_TICKET: "practice",  # a ticket bought in test mode
     Refusal.NOT_ON_LIST: "not_on_list",
     Refusal.LIST_NOT_OPEN: "list_not_open",
     Refusal.ALREADY_CHECKED_IN: "used",
-    Refusal.NOT_CHECKED_IN: "out",
+    Refusal.NOT_CHECKED_IN: "out",  # an undo that finds no check-in has the desired result
     Refusal.FULL: "full",
     Refusal.PAYMENT_REFUSED: "no_payment",
 }
-"""The results of refusals and other problems, by code."""
+"""The scan result for each error code of the API."""
 _UNCONFIRMED_RESULTS: Final = {
-    "held": "unpaid",
+    "held": "unpaid",  # reserved until the payment arrives
     "waitlisted": "waiting",
     "applied": "waiting",
-    "entered": "waiting",
+    "entered": "waiting",  # entered in a ticket lottery
 }
 """The scan result for an unconfirmed registration, by its status."""
 _TOO_MANY_REQUESTS: Final = 429
@@ -59,6 +64,7 @@ class Scan(msgspec.Struct):
     ticket: Annotated[str, Meta(max_length=500)] = ""
     """The scanned text. A check-in by name sends `seat` and `holder` instead."""
     seat: int = 0
+    """The ticket's number."""
     holder: int = 0
     """The ticket's holder version, which rises with each transfer to another person."""
     registration: Annotated[str, Meta(max_length=64)] = ""
@@ -105,6 +111,7 @@ class Scanner:
         """
         by_registration: dict[int | str, list[Scan]] = {}
         for scan in scans:
+            # A scan that names no registration is grouped by its ticket number, or else runs alone.
             by_registration.setdefault(scan.registration or scan.seat or scan.scan_id, []).append(scan)
 
         async def scan_sequentially(batch: list[Scan]) -> list[Result]:
@@ -119,13 +126,13 @@ class Scanner:
             return Result(scan.scan_id, "not_on_list")
         if scan.cash_minor:
             return await self._pay(helper, scan)
-        event = helper.cached_event.event.id
+        event_id = helper.cached_event.event.id
         body: dict[str, Any] = {"scan_id": scan.scan_id, "scanned_at": scan.scanned_at, "undo": scan.undo}
         body |= {"ticket": scan.ticket} if scan.ticket else {"seat": scan.seat, "holder": scan.holder}
         if scan.list:
             body["list"] = scan.list
         try:
-            checked_in = await helper.api.call(CheckedIn, "POST", f"/v1/events/{event}/check-ins", body)
+            checked_in = await helper.api.call(CheckedIn, "POST", f"/v1/events/{event_id}/check-ins", body)
         except Problem as problem:
             result = await self.result_for_problem(helper, scan.scan_id, problem)
             if scan.offline and not scan.undo and result.result != RETRY_RESULT:
@@ -157,6 +164,7 @@ class Scanner:
         if other_event is not None:
             result.result, result.event = "other_event", other_event.title
             if other_event.starts_at:
+                # `starts_at` is already a local time, which formatting in UTC leaves unchanged.
                 result.event += f" · {self._devices.formatter(helper).when(other_event.starts_at, 'UTC')}"
         first_check_in = problem.members.get("checked_in")
         if first_check_in is not None:
@@ -166,21 +174,22 @@ class Scanner:
         return result
 
     async def _record_offline_conflict(self, helper: Helper, scan: Scan, problem: Problem) -> None:
-        """Record an invalid offline admission for the organizer."""
+        """Record for the organizer that an offline phone admitted a ticket that the API has now refused."""
         registration = None
         if is_id(REGISTRATION, scan.registration):
             registration = await self._queries.registration(scan.registration)
+        # The phone supplied these ids, so check that they name a ticket of this event.
         if registration is None or scan.seat not in [ticket.number for ticket in registration.seats]:
             return
         if registration.event != helper.cached_event.event.id:
             return
         conflict = OfflineConflict(
-            registration.id,
-            scan.seat,
-            scan.list or "",
-            problem.code,
-            helper.device.id,
-            parse_instant(scan.scanned_at) or 0,
+            registration=registration.id,
+            seat=scan.seat,
+            list=scan.list or "",
+            reason=problem.code,
+            device=helper.device.id,
+            scanned_ms=parse_instant(scan.scanned_at) or 0,
         )
         first_check_in = problem.members.get("checked_in")
         if first_check_in is not None:
@@ -198,11 +207,11 @@ def ticket_json(checked_in: CheckedIn) -> dict[str, Any]:
     """A checked-in ticket as the page shows it."""
     payment = checked_in.payment
     return {
-        "seat": checked_in.seat,
+        "seat": checked_in.seat,  # the ticket's number
         "registration": checked_in.registration,
         "name": checked_in.attendee.name if checked_in.attendee else "",
-        "category": checked_in.category,
-        "spot": checked_in.spot or "",
+        "category": checked_in.category,  # the ticket type
+        "spot": checked_in.spot or "",  # the reserved seat
         "addons": checked_in.addons or [],
         "due_minor": max(0, payment.due_minor) if payment else 0,
         "currency": payment.currency if payment else "EUR",

@@ -1,8 +1,10 @@
 """Builds the checklist of what a draft event needs before its sale opens, for `checklist.html`.
 
-A draw is a ticket lottery, and its beacon is a public source of randomness. The payment provider `practice`
-stands for test mode. Members who are restricted to certain events (`member.events`) get no links to
-organizer-wide settings.
+Each step summarizes one setting and links to the page that changes it. For example, a paid event without a
+payment method gets a `to_do` step, whereas broken mail delivery is usually only a `warning`.
+
+`visitor.member` is the signed-in team member. If `member.events` is not empty, the member is restricted to
+those events, and gets no links to organizer-wide settings.
 """
 
 from __future__ import annotations
@@ -70,12 +72,13 @@ class Checklist:
 async def checklist_of(visitor: Visitor, event: EventOut) -> Checklist:
     # Find out when the sale would start if the draft were opened now.
     sale = sale_of(msgspec.structs.replace(event, status=EventStatus.OPEN), visitor.fmt.now_ms)
-    steps = _StepBuilder(visitor, event, sale.opens_ms or visitor.fmt.now_ms)
+    builder = _StepBuilder(visitor, event, sale.opens_ms or visitor.fmt.now_ms)
     opens = visitor.fmt.when(sale.opens_ms, event.time_zone) if sale.opens_ms else ""
-    return Checklist(event, [step async for step in steps.all()], opens, steps.is_test, visitor.new_key())
+    return Checklist(event, [step async for step in builder.all()], opens, builder.is_test, visitor.new_key())
 
 
 async def missing_seller_details(visitor: Visitor, event_id: str) -> list[str]:
+    """Return the seller fields that neither the event's nor the organizer's branding fills in."""
     brandings = visitor.console.brandings
     organizer = visitor.member.organizer
     organizer_branding = await brandings.stored(organizer)
@@ -88,6 +91,8 @@ async def missing_seller_details(visitor: Visitor, event_id: str) -> list[str]:
 
 
 class _StepBuilder:
+    """Builds the steps of one event. `is_test` is known only after `all()` has been consumed."""
+
     def __init__(self, visitor: Visitor, event: EventOut, opens_ms: int) -> None:
         self._visitor = visitor
         self._opens_ms = opens_ms
@@ -140,18 +145,30 @@ class _StepBuilder:
         return Step(self._words["steps"][name], detail, state, link)
 
     def _seats(self) -> str:
+        """Describe the total capacity.
+
+        Pools (quotas of seats) can overlap, so only some of them are added.
+        """
         event = self._event
-        counted = set(counted_pools(ticket.pools for ticket in event.categories if ticket.addon_to is None))
-        seats = sum(pool.capacity for pool in event.pools if pool.key in counted)
-        return str(self._visitor.text["new_event"]["seat_count"].format(count=seats))
+        counted_keys = set(
+            counted_pools(
+                ticket_type.pools for ticket_type in event.categories if ticket_type.addon_to is None
+            )
+        )
+        capacity = sum(pool.capacity for pool in event.pools if pool.key in counted_keys)
+        return str(self._visitor.text["new_event"]["seat_count"].format(count=capacity))
 
     async def _draw(self) -> Step | None:
-        """Return the draw step. A draw that closes before the sale opens blocks it, as nobody could enter."""
+        """Return the step for the event's draw (ticket lottery), if it has one.
+
+        A draw that closes before the sale opens blocks the sale, as nobody could enter.
+        """
         draw, href = self._event.draw, f"{self._event_path}/settings/draw?from=overview"
         if draw is None:
             return None
         if datetime.fromisoformat(draw.closes_at).timestamp() * 1000 <= self._opens_ms:
             return self._step("draw", self._words["draw_too_early"], href, "to_do")
+        # The beacon is a public source of randomness, which the server reads through relay URLs.
         if draw.beacon and not self._visitor.console.settings.current.has_beacon_relays:
             return self._step("draw", self._visitor.text["draw"]["no_relays"], href, "warning")
         beacon = await self._visitor.api.read(BeaconStatus, f"/v1/events/{self._event.id}/draw/beacon")
@@ -173,25 +190,32 @@ class _StepBuilder:
         href = with_origin(_PAYMENT_ACCOUNT, self._event_path)
         if account is None:
             return self._step("account", words["no_account"], href, "to_do", "connect")
-        is_test_mode = account.provider == "practice"
-        # Unlike test mode, a real provider's test key issues valid tickets without real payment.
-        self.is_test = account.test and not is_test_mode
+        is_simulated = account.provider == "practice"
+        # The provider "practice" is the built-in simulation, whose orders are deleted afterwards. A real
+        # provider's test key is riskier: it issues valid tickets without real payment.
+        self.is_test = account.test and not is_simulated
         if price_warning := refused_price_text(visitor, self._event, account.provider):
             return self._step(
                 "account", price_warning, f"{self._event_path}/tickets", "warning", dialog=False
             )
         if not account.test:
             return None
-        detail = words["practice" if is_test_mode else "test"]
-        return self._step("account", detail, href, "warning", "go_live", dialog=is_test_mode)
+        detail = words["practice" if is_simulated else "test"]
+        return self._step("account", detail, href, "warning", "go_live", dialog=is_simulated)
 
     async def _vat(self) -> Step:
+        """Return the VAT step.
+
+        Invoices without VAT must state a reason (`exempt`), but receipts need none.
+        """
         href = f"{self._event_path}/vat"
         sentences = self._sentences
-        details = None if sentences.tax_rates_bp else await invoice_details(self._visitor)
-        if sentences.tax_rates_bp or (details and (details.exempt or details.receipts)):
+        invoice_settings = None if sentences.tax_rates_bp else await invoice_details(self._visitor)
+        if sentences.tax_rates_bp or (
+            invoice_settings and (invoice_settings.exempt or invoice_settings.receipts)
+        ):
             return self._step("vat", sentences.vat(), href)
-        if lacks_exemption_reason(self._visitor, details):
+        if lacks_exemption_reason(self._visitor, invoice_settings):
             return self._step("vat", self._words["no_reason"], href, "to_do", "add")
         return self._step("vat", sentences.vat(), href, "optional")
 

@@ -1,8 +1,10 @@
-"""Console pages for the days of a multi-day event: the list, the dialogs that add, move or cancel a day, and
-the attendance per day.
+"""Console pages that list, add, move and cancel the days of a multi-day event, and show their attendance.
 
-`day.key` identifies a day within its event, whereas the hidden form field "key" is an idempotency key. If the
-API refuses a change, `on_problem` shows the dialog again with the error.
+A draft has no attendees, so its list of days is simply overwritten. Once the event is published, moving or
+cancelling a day goes through an API operation of its own, and the dialog says how many people get a mail.
+
+The hidden form field "key" is an idempotency key. If the API refuses a change, `on_problem` shows the dialog
+again with the error.
 """
 
 from __future__ import annotations
@@ -38,9 +40,11 @@ _WEEK: Final = timedelta(weeks=1)
 
 class DayRow(NamedTuple):
     key: str
+    """The day's id within its event."""
     date: str
     hours: str
     badge: Badge | None
+    """Marks a cancelled or past day."""
     may_move: bool
     may_cancel: bool
 
@@ -116,6 +120,7 @@ class DayPages:
 
     @console_page("GET", "/events/{event}/attendance", "attendance", Scope.READ)
     async def attendance(self, visitor: Visitor) -> HttpResponse:
+        """Show a table of who checked in on which day. Before the first day, all days are columns."""
         event = await read_event(visitor)
         cursor = visitor.query.get("cursor", "")
         if not event.days:
@@ -191,9 +196,15 @@ def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
         badge = Badge(visitor.text["series"]["past"], "plain")
     date = fmt.day(day.starts_at, zone, weekday=True)
     hours = fmt.hours(day.starts_at, day.ends_at, zone)
+    # A day without a badge has not ended. In a draft, even a past day can be corrected.
     may_move = not day.cancelled and (badge is None or event.status == "draft")
     return DayRow(
-        day.key, date, hours, badge, may_move, not day.cancelled and len(_uncancelled_days(event)) > 1
+        key=day.key,
+        date=date,
+        hours=hours,
+        badge=badge,
+        may_move=may_move,
+        may_cancel=not day.cancelled and len(_uncancelled_days(event)) > 1,
     )
 
 
@@ -217,6 +228,8 @@ async def _impact(visitor: Visitor, event: EventOut, day: DayOut) -> DayImpact |
 async def _times_dialog(
     visitor: Visitor, event: EventOut, day: DayOut | None, fields: Fields, problem: Problem | None = None
 ) -> HttpResponse:
+    """Render the dialog that moves `day` or, if `day` is None, adds a day."""
+    # A new day has no ticket holders yet, so those of the last day are counted instead.
     impact = await _impact(visitor, event, day or _uncancelled_days(event)[-1])
     faults = visitor.faults(problem)
     return visitor.page(
@@ -244,9 +257,11 @@ async def _cancel_dialog(
         event=event,
         back=_list_path(event),
         day=_row(visitor, event, day),
+        # Whether to point out that cancelling the day does not lower the ticket prices.
         keeps_price=event.status == "open"
         and not _has_passed(visitor, event, day.ends_at)
         and any(ticket_type.price.amount_minor for ticket_type in event.categories),
+        # Whether a ticket type is valid only on certain days, including this one.
         has_day_tickets=any(day.key in (ticket_type.days or ()) for ticket_type in event.categories),
         impact=impact,
         forecast=await mail_forecast(visitor, event.time_zone, impact.people, bulk=False) if impact else "",

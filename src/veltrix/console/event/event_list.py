@@ -1,4 +1,8 @@
-"""The console's start page: the organizer's open tasks, and their events and series with sales figures."""
+"""The console's start page: the organizer's open tasks, and their events and series with sales figures.
+
+A series, such as a weekly class, has one entry in the list. Its occurrences (`dates` in the API) are events
+too, but are not listed separately. An occurrence has no `event` id until its event has been created.
+"""
 
 from __future__ import annotations
 
@@ -78,18 +82,26 @@ class EventListPages:
     async def list_events(self, visitor: Visitor) -> HttpResponse:
         """List one page of the events under a filter. A search ignores the filter."""
         query = visitor.query
-        groups = await _group_by_filter(visitor)
+        events_by_filter = await _group_by_filter(visitor)
         search = query.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]
         search_words = fold_name(search).split()
         active_filter = query.get("show", "")
         if active_filter not in _FILTERS:
-            active_filter = next((name for name in _FILTERS if groups[name]), "coming")
-        events = groups[active_filter]
+            active_filter = next((name for name in _FILTERS if events_by_filter[name]), "coming")
+        events = events_by_filter[active_filter]
         if search_words:
-            events = [event for name in _FILTERS for event in groups[name] if _matches(event, search_words)]
+            events = [
+                event
+                for name in _FILTERS
+                for event in events_by_filter[name]
+                if _matches(event, search_words)
+            ]
         page_number = whole_number(query.get("page", "")) or 1
-        end = page_number * limits.EVENTS_SHOWN
-        cards, is_complete = await self._cards(visitor, events[end - limits.EVENTS_SHOWN : end])
+        page_end = page_number * limits.EVENTS_SHOWN
+        cards, is_revenue_complete = await self._cards(
+            visitor, events[page_end - limits.EVENTS_SHOWN : page_end]
+        )
+        # A member who is restricted to certain events (`member.events`) cannot create others.
         may_create = visitor.api.may(Scope.WRITE) and not visitor.member.events
         shows_saved_forms = may_create and not search_words and page_number == 1
         page_url_prefix = f"/console?{urlencode({'show': active_filter, 'q': search})}&page="
@@ -112,16 +124,17 @@ class EventListPages:
                     f"/console?show={name}",
                     current=name == active_filter and not search_words,
                 )
-                for name, group in groups.items()
+                for name, group in events_by_filter.items()
                 if group or name == "coming"
             ],
-            has_events=any(groups.values()),
+            has_events=any(events_by_filter.values()),
             may_create=may_create,
             cards=cards,
-            counted=is_complete and tasks.complete,
+            counted=is_revenue_complete and tasks.complete,
             search=search,
-            next_page=f"{page_url_prefix}{page_number + 1}" if len(events) > end else "",
+            next_page=f"{page_url_prefix}{page_number + 1}" if len(events) > page_end else "",
             previous_page=f"{page_url_prefix}{page_number - 1}" if page_number > 1 else "",
+            # Half-completed forms for new events. Unlike draft events, these are not events yet.
             unfinished=(await visitor.api.read(DraftList, "/v1/drafts")).items if shows_saved_forms else [],
         )
 
@@ -132,6 +145,8 @@ class EventListPages:
         cards = list[EventListCard]()
         is_complete = True
         deadline_s = now_s() + _REVENUE_BUDGET_S
+        # Revenue comes from an event's summary, which can be slow to compute. Both the time and the number of
+        # summaries are therefore limited, and the remaining entries show no revenue.
         summaries_left = limits.SEARCHED_EVENTS_MAX
         for event in events:
             if isinstance(event, ListedSeries):
@@ -162,31 +177,55 @@ def _event_card(visitor: Visitor, event: EventOut, occupancy: Occupancy, figure:
         when = fmt.when(event.start_time, zone, short=True)
     title = text_of(event.title, visitor)
     status = visitor.navigation.status(event)
-    return EventListCard(event.id, f"/console/events/{event.id}", title, status, when, occupancy, figure)
+    return EventListCard(
+        id=event.id,
+        href=f"/console/events/{event.id}",
+        title=title,
+        status=status,
+        when=when,
+        room=occupancy,
+        figure=figure,
+    )
 
 
 async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
     words = visitor.text["events"]
-    dates = []
+    occurrences = []
     if series.next_at:
         query = {"from": series.next_at[:10], "limit": _NEXT_DATES}
-        dates = (await visitor.api.read(SeriesDatePage, f"/v1/series/{series.id}/dates", **query)).items
-    moves = ((date.planned_at, date.starts_at) for date in dates)
-    when = describe_recurrence(shift_recurrence(recurrence_of(series), moves), visitor.language)
-    upcoming = next((date for date in dates if date.starts_at == series.next_at and date.event), None)
+        occurrences = (await visitor.api.read(SeriesDatePage, f"/v1/series/{series.id}/dates", **query)).items
+    # If most upcoming occurrences were moved from Monday to Tuesday, the description must say Tuesday.
+    planned_and_actual_starts = ((occurrence.planned_at, occurrence.starts_at) for occurrence in occurrences)
+    when = describe_recurrence(
+        shift_recurrence(recurrence_of(series), planned_and_actual_starts), visitor.language
+    )
+    next_occurrence = next(
+        (
+            occurrence
+            for occurrence in occurrences
+            if occurrence.starts_at == series.next_at and occurrence.event
+        ),
+        None,
+    )
     state = (
-        upcoming.status if upcoming else "ended" if not series.next_at else "open" if series.open else "draft"
+        next_occurrence.status
+        if next_occurrence
+        else "ended"
+        if not series.next_at
+        else "open"
+        if series.open
+        else "draft"
     )
     if series.next_at:
         when += " · " + words["next"].format(day=visitor.fmt.day(series.next_at, series.time_zone))
     return EventListCard(
-        series.id,
-        f"/console/series/{series.id}",
-        text_of(series.title, visitor),
-        Badge(visitor.text["status"][state], "good" if state == "open" else "plain"),
-        when,
-        Occupancy(upcoming.taken, upcoming.capacity) if upcoming else None,
-        words["dates"].format(count=series.coming) if series.coming else "",
+        id=series.id,
+        href=f"/console/series/{series.id}",
+        title=text_of(series.title, visitor),
+        status=Badge(visitor.text["status"][state], "good" if state == "open" else "plain"),
+        when=when,
+        room=Occupancy(next_occurrence.taken, next_occurrence.capacity) if next_occurrence else None,
+        figure=words["dates"].format(count=series.coming) if series.coming else "",
     )
 
 
@@ -215,7 +254,7 @@ async def all_events(visitor: Visitor) -> list[EventOut]:
 
 
 async def earlier_dates(visitor: Visitor, event: EventOut) -> list[EventOut]:
-    """Return the most recent occurrences of the event's series that precede the event.
+    """Return the latest earlier occurrences of the event's series, for comparing sales on its overview.
 
     The list is empty if the event has no series, or if the member may not access the series.
     """
@@ -223,15 +262,19 @@ async def earlier_dates(visitor: Visitor, event: EventOut) -> list[EventOut]:
         return []
     starts = datetime.fromisoformat(event.starts_at)
     path = f"/v1/series/{event.series}/dates"
-    first = starts - timedelta(days=_LOOKBACK_DAYS)
-    days = {"from": f"{first:%Y-%m-%d}", "to": f"{starts - timedelta(days=1):%Y-%m-%d}"}
+    earliest = starts - timedelta(days=_LOOKBACK_DAYS)
+    day_range = {"from": f"{earliest:%Y-%m-%d}", "to": f"{starts - timedelta(days=1):%Y-%m-%d}"}
     try:
-        dates = (await visitor.api.read(SeriesDatePage, path, **days, limit=200)).items
+        occurrences = (await visitor.api.read(SeriesDatePage, path, **day_range, limit=200)).items
     except Problem as problem:
         if problem.code != "unknown_series":
             raise
         return []
-    ids = [date.event for date in dates if date.event and date.status != "cancelled"]
+    ids = [
+        occurrence.event
+        for occurrence in occurrences
+        if occurrence.event and occurrence.status != "cancelled"
+    ]
     latest = ids[-limits.COMPARED_EVENTS_MAX :]
     return [await visitor.api.read(EventOut, f"/v1/events/{event_id}") for event_id in latest]
 

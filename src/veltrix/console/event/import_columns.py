@@ -1,4 +1,14 @@
-"""The page that maps the columns of an uploaded attendee list to registration fields."""
+"""The page that maps the columns of an uploaded attendee list to registration fields.
+
+The API suggests a mapping, and the organizer corrects it. Columns are named by their spreadsheet letter. The
+form has three kinds of drop-down lists:
+
+- `column.B=status` imports column B as the registration's status.
+- `status.B.0` says what the first distinct value of that column, such as "Attending", means.
+- `ticket.C.0` chooses a ticket type for the first unknown ticket name in column C.
+
+The last two depend on which columns are chosen, so the form may have to be submitted twice.
+"""
 
 from __future__ import annotations
 
@@ -53,8 +63,8 @@ class ImportPages:
         The page is shown again if the chosen columns contain statuses or ticket names that still need
         mapping.
         """
-        event = visitor.event_id
-        upload = quote(visitor.request.params["upload"])
+        event_id = visitor.event_id
+        upload_id = quote(visitor.request.params["upload"])
         mapping = {name.removeprefix("column."): field for name, field in fields.items()
                   if name.startswith("column.") and field}  # fmt: skip
         for column, field in mapping.items():
@@ -77,8 +87,8 @@ class ImportPages:
         if any(not status.suggested and field not in fields for field, status in statuses.items()):
             # The page has not asked for these statuses yet.
             return await self._render_mapping_page(visitor, fields)
-        if mapped := _mapped_statuses(statuses, fields):
-            body["statuses"] = mapped
+        if status_overrides := _mapped_statuses(statuses, fields):
+            body["statuses"] = status_overrides
         unknown_ticket_names = _unknown_tickets(ticket_column)
         if (
             ticket_column
@@ -86,29 +96,41 @@ class ImportPages:
             and not ticket_column.field
             and not unknown_ticket_names.keys() & fields.keys()
         ):
-            # The page has not asked for these names yet.
+            # The API did not suggest this column, so the page has not asked for its ticket names yet.
             return await self._render_mapping_page(visitor, fields)
-        choices = {name: fields[field] for field, name in unknown_ticket_names.items() if fields.get(field)}
-        if choices:
-            body["tickets"] = {name: "" if key == _EXCLUDE_OPTION else key for name, key in choices.items()}
-        path = f"/v1/events/{event}/uploads/{upload}/import"
+        type_key_by_name = {
+            name: fields[field] for field, name in unknown_ticket_names.items() if fields.get(field)
+        }
+        if type_key_by_name:
+            body["tickets"] = {
+                name: "" if type_key == _EXCLUDE_OPTION else type_key
+                for name, type_key in type_key_by_name.items()
+            }
+        path = f"/v1/events/{event_id}/uploads/{upload_id}/import"
         with on_problem(self._render_mapping_page, visitor, fields):
             job = await visitor.api.call(JobOut, "POST", path, body, key=fields.get("key", ""))
-        return visitor.redirect(f"/console/events/{event}/jobs/{job.id}")
+        return visitor.redirect(f"/console/events/{event_id}/jobs/{job.id}")
 
     async def _render_mapping_page(
         self, visitor: Visitor, fields: Fields | None = None, problem: Problem | None = None
     ) -> HttpResponse:
         event = await read_event(visitor)
         upload = await _read_upload(visitor)
-        required = {f"answers.{question.key}" for question in event.form.questions if question.required}
+        required_answers = {
+            f"answers.{question.key}" for question in event.form.questions if question.required
+        }
         if fields is None:
             fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
-            fields["incomplete"] = "" if required <= set(fields.values()) else "1"
+            # Accept incomplete rows by default if a required question has no column.
+            fields["incomplete"] = "" if required_answers <= set(fields.values()) else "1"
             fields["arrangement"] = Arrangement.PAY_LATER
         titles = ticket_type_titles(visitor, event)
         words = visitor.text["columns"]
-        tickets = [(ticket.key, titles[ticket.key]) for ticket in event.categories if ticket.addon_to is None]
+        ticket_type_options = [
+            (ticket_type.key, titles[ticket_type.key])
+            for ticket_type in event.categories
+            if ticket_type.addon_to is None
+        ]
         statuses = _statuses(upload, fields)
         return visitor.page(
             "columns.html",
@@ -120,11 +142,11 @@ class ImportPages:
             status_options=[("", ""), *words["statuses"].items(), (_EXCLUDE_OPTION, words["leave_out"])],
             faults=visitor.faults(problem),
             meanings=[("", words["ignore"]), *_field_labels(visitor, event, upload).items()],
-            tickets=tickets,
+            tickets=ticket_type_options,
             unknown_tickets=_unknown_tickets(_column(upload, fields, "categories")),
             replacements=[("", ""), *titles.items(), (_EXCLUDE_OPTION, words["leave_out"])],
             asks_date=any(column.ambiguous_dates for column in upload.columns),
-            has_required=bool(required),
+            has_required=bool(required_answers),
         )
 
 
@@ -149,7 +171,11 @@ def _unknown_tickets(column: SeenColumn | None) -> dict[str, str]:
 
 
 def _statuses(upload: UploadOut, fields: Fields) -> dict[str, _Status]:
-    """Return the values of the status column, keyed by the form field that maps each value."""
+    """Return the values of the status column, keyed by the form field that maps each value.
+
+    The API suggests a meaning for each value: a status, "" to exclude its rows, or None if it has no guess.
+    In the form, "" means that nothing is selected, so exclusion becomes `_EXCLUDE_OPTION`.
+    """
     column = _column(upload, fields, "status")
     if column is None:
         return {}

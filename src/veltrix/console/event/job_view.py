@@ -1,7 +1,10 @@
 """View models for the pages of background jobs, such as bulk actions, imports and exports.
 
-A job that changes data starts as a preview, whose report has a result code for each row. The code `meant`
-says that a bulk action would apply to the row. `job.order` holds the job's parameters.
+A job that changes data starts as a preview, whose report has a result code for each row. For an import of 100
+people, it might say that 97 would be "accepted" and 3 "waitlisted". The page shows the 3 as notable, the 97
+as planned, and a button that starts the job.
+
+`job.order` is the API's name for the job's parameters. It is not a ticket order.
 """
 
 from __future__ import annotations
@@ -25,7 +28,9 @@ _DANGEROUS_ACTIONS: Final = (
     Action.DECLINE, Action.RELEASE_OVERDUE,
 )  # fmt: skip
 _SUCCESS_RESULTS: Final = ("done", "accepted", "meant")
+"""The result codes that need no attention. "meant" says that a bulk action would apply to the row."""
 _CHANGING_RESULTS: Final = ("meant", "accepted", "waitlisted")
+"""The result codes of the preview rows for which starting the job would change something."""
 _ENDED_STATUSES: Final = ("done", "stopped", "failed")
 _ACTIONS_WITHOUT_MAIL: Final = (Action.CHECK_IN, Action.ADD_TAG, Action.REMOVE_TAG, Action.MARK_REFUNDED)
 _TONES: Final[dict[str, Tone]] = {"done": "good", "failed": "bad", "waiting": "warn", "running": "warn"}
@@ -106,7 +111,7 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         notable_page = await visitor.api.read(ReportPage, path, result=results, limit=_ROWS_SHOWN)
     if is_preview and kind.planned:
         planned_page = await visitor.api.read(ReportPage, path, result=kind.planned, limit=_ROWS_SHOWN)
-    accepted = [
+    accepted_people = [
         row.person
         for row in (*notable_page.items, *planned_page.items)
         if row.result == "accepted" and row.person
@@ -121,22 +126,23 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
     if consequences and action == Action.APPROVE:
         words = visitor.text["applications"]
         seats = await read_seats(visitor, event)
+        # There may be more applications than free seats, so say what happens to the rest.
         overflow_text = words["rest_waits" if event.waitlist else "rest_stays"]
         consequences.append(f"{seats_left(visitor, event, seats)}. {overflow_text}")
     return JobView(
-        kind,
-        job_title(visitor, event, job),
-        job_status(visitor, job),
-        job.status in _ENDED_STATUSES,
-        consequences,
-        _hold_warning(visitor, event)
-        if is_preview and any(_is_held(person, event) for person in accepted)
+        kind=kind,
+        title=job_title(visitor, event, job),
+        status=job_status(visitor, job),
+        has_ended=job.status in _ENDED_STATUSES,
+        consequences=consequences,
+        hold_warning=_hold_warning(visitor, event)
+        if is_preview and any(_is_held(person, event) for person in accepted_people)
         else "",
-        notable_page.items,
-        [row for row in planned_page.items if not row.explanation],
-        bool(notable_page.next_cursor or planned_page.next_cursor),
-        button_label,
-        action in _DANGEROUS_ACTIONS,
+        notable=notable_page.items,
+        planned=[row for row in planned_page.items if not row.explanation],
+        has_more=bool(notable_page.next_cursor or planned_page.next_cursor),
+        begin=button_label,
+        is_dangerous=action in _DANGEROUS_ACTIONS,
     )
 
 
@@ -145,8 +151,10 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
     words = visitor.text["bulk"]
     discontinuation_words = visitor.text["end_tickets"]
     params = job.order
-    amounts = [(words["unsent"], job.unsent_minor), (words["records"], job.record_minor)]
-    if job.seats:
+    # Pairs of a sentence and its amount in minor currency units. `unsent_minor` is owed but cannot be sent,
+    # `record_minor` is recorded as paid, and `give_back_minor` is refunded.
+    amount_sentences = [(words["unsent"], job.unsent_minor), (words["records"], job.record_minor)]
+    if job.seats:  # the number of unpaid tickets that the job cancels
         yield words["seats"].format(count=job.seats)
     if job.total and params["action"] not in _ACTIONS_WITHOUT_MAIL:
         yield visitor.mail_notice(words["mailed"])
@@ -162,15 +170,16 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
         )
     ):
         yield hint
+    # An action that names a ticket type (`category`) discontinues that type.
     if params.get("category") and job.total:
-        amounts.insert(0, (discontinuation_words["give_back"], job.give_back_minor))
+        amount_sentences.insert(0, (discontinuation_words["give_back"], job.give_back_minor))
         if not job.give_back_minor:
             yield discontinuation_words["no_money"]
         if params.get("message"):
             yield discontinuation_words["written"]
     elif params["action"] in (Action.RETURN_MONEY, Action.RETURN_PART):
-        amounts.insert(0, (words["goes_back"], job.give_back_minor))
-    for text, amount_minor in amounts:
+        amount_sentences.insert(0, (words["goes_back"], job.give_back_minor))
+    for text, amount_minor in amount_sentences:
         if amount_minor:
             yield text.format(amount=visitor.fmt.money(amount_minor, event.categories[0].price.currency))
 
@@ -184,7 +193,10 @@ def _hold_warning(visitor: Visitor, event: EventOut) -> str:
 
 
 def _is_held(person: ListedPerson, event: EventOut) -> bool:
-    """Whether an imported row has a price and falls under the event's payment terms."""
-    priced = {ticket_type.key for ticket_type in event.categories if ticket_type.price.amount_minor}
-    keys = (key for ticket in person.tickets for key in (ticket.category, *ticket.addons))
-    return person.arrangement is None and not priced.isdisjoint(keys)
+    """Whether an imported person's tickets would only be reserved until they are paid.
+
+    An `arrangement`, such as "paid elsewhere" or "free", overrides the event's payment terms.
+    """
+    priced_type_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.price.amount_minor}
+    type_keys = (key for ticket in person.tickets for key in (ticket.category, *ticket.addons))
+    return person.arrangement is None and not priced_type_keys.isdisjoint(type_keys)

@@ -1,4 +1,9 @@
-"""Pages for background jobs: bulk actions, exports and their results."""
+"""Pages for background jobs: bulk actions, exports and their results.
+
+A bulk action takes three steps. The organizer filters the attendee list, such as by `?status=waitlisted`, and
+chooses an action. That creates a job, which only previews the changes. The job's page then starts it, and
+shows its progress. The filters (the "selection") travel in the query string.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +32,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
 _MONEY_ACTIONS: Final = (Action.RETURN_MONEY, Action.RETURN_PART, Action.RELEASE_UNPAID)
+"""Refunding in full or in part, and cancelling unpaid orders: offered only if the event takes payments."""
 
 
 class JobPages:
@@ -44,10 +50,11 @@ class JobPages:
     @console_form("/events/{event}/actions", "previewBulkAction", Scope.WRITE)
     async def preview(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create a preview job for the bulk action, and redirect to it."""
-        event = visitor.event_id
+        event_id = visitor.event_id
         action = fields.get("action", "")
         body: dict[str, Any] = {"action": action, "people": selection_of(visitor)}
         if action in (Action.ADD_TAG, Action.REMOVE_TAG):
+            # Each of the two tag actions has an input of its own.
             body["tag"] = fields.get(f"tag.{action}", fields.get("tag", ""))
         if action == Action.DECLINE and fields.get("note", "").strip():
             body["note"] = fields["note"]
@@ -57,9 +64,9 @@ class JobPages:
             body["from_day"] = fields["from_day"]
         with on_problem(self._render_action_dialog, visitor, fields):
             job = await visitor.api.call(
-                JobOut, "POST", f"/v1/events/{event}/actions", body, key=fields.get("key", "")
+                JobOut, "POST", f"/v1/events/{event_id}/actions", body, key=fields.get("key", "")
             )
-        return visitor.redirect(f"/console/events/{event}/jobs/{job.id}")
+        return visitor.redirect(f"/console/events/{event_id}/jobs/{job.id}")
 
     async def _render_action_dialog(
         self, visitor: Visitor, fields: Fields, problem: Problem | None = None
@@ -85,6 +92,7 @@ class JobPages:
         if event.status == "cancelled" and event.days:
             path = f"/v1/events/{event.id}/cancellation-impact"
             from_day = (await visitor.api.read(CancellationImpact, path)).from_day
+        # People who await the organizer's approval can only be approved, declined or tagged.
         if selection.get("status") == "applied":
             offered = [
                 action
@@ -109,7 +117,7 @@ class JobPages:
     @console_form("/events/{event}/exports", "startExport", Scope.READ)
     async def export(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Export the people selected by the query string. A small file is downloaded immediately."""
-        event = visitor.event_id
+        event_id = visitor.event_id
         status = {"status": fields["status"]} if fields.get("status") else {}
         body = {
             "people": status | selection_of(visitor),
@@ -118,8 +126,8 @@ class JobPages:
         }
         # Do not send the form's Idempotency-Key: the page stays open after a download, and submitting it
         # again must create a new file.
-        job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/exports", body)
-        path = f"/console/events/{event}/jobs/{job.id}"
+        job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event_id}/exports", body)
+        path = f"/console/events/{event_id}/jobs/{job.id}"
         return visitor.redirect(f"{path}/file" if job.file else path)
 
     @console_page("GET", "/events/{event}/jobs/{job}", "job", Scope.READ)
@@ -127,12 +135,15 @@ class JobPages:
         """Show a job's preview, progress or result."""
         event = await read_event(visitor)
         job = await visitor.api.read(JobOut, f"/v1/jobs/{quote(visitor.request.params['job'])}")
+        # A job without an event belongs to the whole organizer, and may be shown under any event.
         if job.event not in (None, event.id):
             raise Problem("unknown_job")
         view = await job_view(visitor, event, job)
         titles = ticket_type_titles(visitor, event)
-        amount = partial(amount_paid_elsewhere, visitor, event)
-        return visitor.page("job.html", event=event, job=job, view=view, titles=titles, listed_amount=amount)
+        format_imported_amount = partial(amount_paid_elsewhere, visitor, event)
+        return visitor.page(
+            "job.html", event=event, job=job, view=view, titles=titles, listed_amount=format_imported_amount
+        )
 
     @console_form("/events/{event}/jobs/{job}", "jobAction", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:

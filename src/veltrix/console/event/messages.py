@@ -1,4 +1,12 @@
-"""Pages to list, write, preview and track the messages that an organizer mails to attendees."""
+"""Pages to list, write, preview and track the messages that an organizer mails to attendees.
+
+A message has a subject and a text per language. It is sent now, at a given time, or some days before or after
+the event. The request body (see `body_of`) chooses the recipients in one of three ways:
+
+- `to` filters the registrations of this event, such as `{"status": "waitlisted"}`.
+- `dates` extends these filters to further occurrences of the event's series.
+- `earlier` instead names past events, whose attendees have agreed to receive news.
+"""
 
 from __future__ import annotations
 
@@ -53,6 +61,7 @@ _TITLE_PLACEHOLDER: Final = re.compile(r"\{\{\s*title\s*\}\}")
 _PREVIEW_RECIPIENTS_MAX: Final = 20  # people whose mail can be previewed
 _NAMED_RECIPIENTS_MAX: Final = 3
 _DEFAULT_DAYS: Final = {"before_start.days": "2", "after_end.days": "1"}
+"""The prefilled number of days for sending before the event's start, and after its end."""
 _TONES: Final[dict[str, Tone]] = {"sent": "good", "unsent": "bad", "scheduled": "warn", "sending": "warn"}
 _EDITABLE_STATUSES: Final = ("draft", "scheduled")
 
@@ -64,8 +73,10 @@ class MessageSummary:
     message: MessageOut
     subject: str
     group: str
+    """A description of the recipients."""
     status: Badge
     dates: str
+    """The occurrences that the message goes to, for the list of a whole series."""
 
 
 class MessagePages:
@@ -101,8 +112,8 @@ class MessagePages:
             days=limits.SERIES_MESSAGES_PAST_DAYS
         )
         query = {"from": since, "limit": limits.SERIES_MESSAGES_DATES_MAX}
-        dates = (await api.read(SeriesDatePage, f"{whole_series.api_path}/dates", **query)).items
-        for path in (f"/v1/events/{date.event}" for date in dates if date.event):
+        occurrences = (await api.read(SeriesDatePage, f"{whole_series.api_path}/dates", **query)).items
+        for path in (f"/v1/events/{occurrence.event}" for occurrence in occurrences if occurrence.event):
             if messages := (await api.read(MessagePage, f"{path}/messages")).items:
                 event = await api.read(EventOut, path)
                 rows += [await _summary(visitor, event, message) for message in messages]
@@ -120,9 +131,9 @@ class MessagePages:
         """Show an empty form, or a copy of the message named by `again`. The query may select recipients."""
         event = await read_event(visitor)
         selection = selection_of(visitor)
-        if original := visitor.query.get("again"):
+        if original_id := visitor.query.get("again"):
             view = await visitor.api.read(
-                MessageView, f"/v1/events/{event.id}/messages/{quote(original, '')}"
+                MessageView, f"/v1/events/{event.id}/messages/{quote(original_id, '')}"
             )
             return await _form(visitor, event, fields_of(view.message, event) | {"when": "now"})
         greetings = {f"text.{locale}": _greeting(locale) for locale in languages_of(visitor, event)}
@@ -219,29 +230,30 @@ async def _form(
 ) -> HttpResponse:
     """Render the form with the recipient count and a preview or, after "Send", the confirmation."""
     body, languages = body_of(visitor, fields, event), languages_of(visitor, event)
-    people, preview = RegistrationPage([], None, 0, complete=True), None
+    orders, preview = RegistrationPage([], None, 0, complete=True), None
     try:
-        people = await search_orders(visitor, default_selection(event) | body["to"], _PREVIEW_RECIPIENTS_MAX)
+        orders = await search_orders(visitor, default_selection(event) | body["to"], _PREVIEW_RECIPIENTS_MAX)
         preview = await _preview(visitor, event, body["texts"], fields)
     except Problem as error:
         problem = problem or error
     faults = _by_field(visitor.faults(problem))
+    # An error about the texts as a whole has no input, so it is shown at the first subject.
     if "texts" in faults:
         faults[f"subject.{languages[0]}"] = visitor.text["messages"]["no_text"]
-    # The attendees of past events can be chosen as recipients instead.
+    # Count the recipients, and choose the wording. The texts under "about" present an approximate count.
     past_audience = await read_past_audience(visitor, event, fields)
-    count_texts, count = visitor.text["messages"], people.total
+    count_texts, recipient_count = visitor.text["messages"], orders.total
     if fields.get("audience") == PAST_ATTENDEES_AUDIENCE:
         count_texts = visitor.text["news"] if past_audience.complete else visitor.text["news"]["about"]
-        count = past_audience.people
+        recipient_count = past_audience.people
     elif "dates" in body and not problem:
         count_texts = visitor.text["news"]["about"]
-        count = await _count_in_series(visitor, event, body)
+        recipient_count = await _count_in_series(visitor, event, body)
     fields.setdefault("when", "now")
     fields["key"] = fields.get("key") or visitor.new_key()
     action = "" if problem else fields.get("action", "")
     if action == "send":
-        return await _confirmation_page(visitor, event, fields, count_texts, count or 0)
+        return await _confirmation_page(visitor, event, fields, count_texts, recipient_count or 0)
     fields["email"] = fields.get("email") or visitor.console.sign_ins.profile(visitor.member).email
     totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
     filters = await filter_fields(visitor, event, totals.tags, fields)
@@ -258,10 +270,11 @@ async def _form(
         filters=filters,
         selection=body["to"],
         carried={name: body["to"][name] for name in sorted(hidden_filters)},
-        group=await _recipients(visitor, event, body["to"], people),
-        size=count_texts["size"].format(count=count),
-        is_loading=not people.complete,
-        readers=[(order.id, order.contact.name) for order in people.items if order.contact],
+        group=await _recipients(visitor, event, body["to"], orders),
+        size=count_texts["size"].format(count=recipient_count),
+        is_loading=not orders.complete,
+        # The people whose personalized mail can be previewed. The field "as" submits the choice.
+        readers=[(order.id, order.contact.name) for order in orders.items if order.contact],
         earlier=past_audience.events,
         preview=preview,
         body=preview and mail_body(preview.html),
@@ -326,8 +339,10 @@ def body_of(visitor: Visitor, fields: Fields, event: EventOut) -> dict[str, Any]
         send["time"] = typed_instant(fields.get("time", "")[:40], event.time_zone) or ""
     elif when != "now":
         days = parse_count(fields.get(f"{when}.days", ""))
+        # Input that is not a number is passed on, so that it is reported as a validation error.
         send["hours"] = days * _HOURS_PER_DAY if isinstance(days, int) else days
     recipient_filters = {name: fields[name] for name in SELECTION_PARAM_NAMES if fields.get(name, "").strip()}
+    # `guests` also mails the people who have a ticket of their own in somebody else's order.
     body = {"to": recipient_filters, "guests": bool(fields.get("guests")), "texts": texts, "send": send}
     if past_event_ids := selected_past_events(fields):
         return body | {"to": {}, "earlier": past_event_ids}
@@ -382,13 +397,13 @@ async def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> Me
     words = message.texts[_locale(visitor, event, message)]
     status = "unsent" if message.unsent else _status(message)
     return MessageSummary(
-        message,
-        _TITLE_PLACEHOLDER.sub(lambda _: text_of(event.title, visitor), words.subject),
-        visitor.text["news"]["earlier"]
+        message=message,
+        subject=_TITLE_PLACEHOLDER.sub(lambda _: text_of(event.title, visitor), words.subject),
+        group=visitor.text["news"]["earlier"]
         if message.earlier
         else await describe_selection(visitor, event, message.to),
-        Badge(visitor.text["message_status"][status], _TONES.get(status, "plain")),
-        visitor.text["messages"]["dates"][message.dates]
+        status=Badge(visitor.text["message_status"][status], _TONES.get(status, "plain")),
+        dates=visitor.text["messages"]["dates"][message.dates]
         if message.dates
         else visitor.fmt.day(event.starts_at, event.time_zone, short=True),
     )

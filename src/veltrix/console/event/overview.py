@@ -1,7 +1,13 @@
 """An event's overview page (sales, revenue and tasks), its status actions and the live view.
 
-When an event is cancelled, the form field `return_money` selects the refunds: "1" for everything, "unused"
-for unused tickets, "remaining" for the remaining days, and "" to postpone them.
+A status action is posted twice: the first request returns a confirmation page, whose form repeats the
+request. When an event is cancelled, that form's field `return_money` chooses the refunds:
+
+- "1" refunds everything, and "" postpones the refunds.
+- "unused" refunds the tickets that were not checked in.
+- "remaining" refunds the rest of a multi-day event that is under way, starting at `from_day`.
+
+The two partial refunds need a recent version of the business rules, which `has_rules` checks.
 """
 
 from __future__ import annotations
@@ -66,7 +72,8 @@ class SalesRow(NamedTuple):
     category: str
     """The ticket type's key, to filter the People tab.
 
-    Empty if there are price steps, because each step has its own key and the filter takes only one.
+    Empty if the price rises in steps (early bird, then regular), because each step has its own key and the
+    filter takes only one.
     """
     title: str
     price: str
@@ -111,6 +118,7 @@ class OverviewPages:
                 and current_event.status == "draft"
                 and (is_paid(current_event) or current_event.draw)
             ):
+                # Payments and ticket lotteries need setup, which that page checks first.
                 return visitor.redirect(f"/console/events/{event_id}/opening")
             if action == "cancel":
                 if current_event.status == "ended" and not await self._can_cancel_ended(event_id):
@@ -130,22 +138,20 @@ class OverviewPages:
             await visitor.api.post(f"/v1/events/{event_id}/{action}", key=fields["key"])
         # Choose the success message. The field `sure` lists the confirmations that the member has given.
         success_key = "date_cancel" if _CANCEL_DATE in fields["sure"].split() else f"event_{action}"
-        if action == "cancel" and (refund := fields.get("return_money")):
+        if action == "cancel" and (refund_choice := fields.get("return_money")):
             # The refund job is a second request, so it needs a different idempotency key.
             body = {"action": "return_money", "at_once": True}
             key = f"{fields['key']}+"
-            if refund == "remaining":
+            if refund_choice == "remaining":
                 body["from_day"] = fields.get("from_day", "")
-            elif refund == "unused":
+            elif refund_choice == "unused":
                 body["unused"] = True
             job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event_id}/actions", body, key=key)
             return visitor.redirect(f"/console/events/{event_id}/jobs/{job.id}", success_key)
         return visitor.redirect(f"/console/events/{event_id}", success_key)
 
     async def _can_cancel_ended(self, event_id: str) -> bool:
-        """Return whether the event ended recently, and its version of the business rules allows cancelling
-        it.
-        """
+        """Whether the event ended recently, and its version of the business rules allows cancelling it."""
         event = (await self._event_cache.latest(event_id)).event
         return has_just_ended(event, self.console.clock.now_ms()) and await self.console.has_rules(
             event_id, Fix.RESCHEDULING.since
@@ -169,10 +175,10 @@ class OverviewPages:
             )
         (seats, occupancy), totals = await _seats(visitor, event), await self._totals(visitor, event)
         domain_event = (await self._event_cache.latest(event.id)).event
-        curve = curve_of(event, totals.hours if totals else [])
-        others = [*await all_events(visitor), *await earlier_dates(visitor, event)]
-        choices = comparable_events(event, others, limits.COMPARED_EVENTS_MAX)
-        compared = _comparison_event(visitor, event, choices)
+        sales_curve = curve_of(event, totals.hours if totals else [])
+        other_events = [*await all_events(visitor), *await earlier_dates(visitor, event)]
+        comparable = comparable_events(event, other_events, limits.COMPARED_EVENTS_MAX)
+        compared = _comparison_event(visitor, event, comparable)
         same_hour_yesterday = visitor.fmt.now_ms // HOUR_MS - _HOURS_PER_DAY
         response = visitor.page(
             "event.html",
@@ -184,13 +190,13 @@ class OverviewPages:
             sold=_sales_rows(visitor, event, totals) if totals else [],
             waiting=_waiting(event, totals) if totals else seats.waiting,
             draw=draw_card(visitor, event, domain_event, totals),
-            lately=sum(count for hour, count in curve.hours.items() if hour > same_hour_yesterday),
+            lately=sum(count for hour, count in sales_curve.hours.items() if hour > same_hour_yesterday),
             tasks=await event_task_lines(visitor, event) if totals else [],
             invited=await read_invitations(visitor, event) if totals and event.invited_only else None,
             answers=await short_answers(visitor, event) if totals else None,
-            choices={choice.id: _label(visitor, event, choice) for choice in choices},
+            choices={choice.id: _label(visitor, event, choice) for choice in comparable},
             beside=compared and compared.id,
-            chart=await _chart(visitor, event, curve, compared),
+            chart=await _chart(visitor, event, sales_curve, compared),
         )
         if "beside" in visitor.query:
             value = _NO_COMPARISON if compared is None else compared.id
@@ -227,22 +233,32 @@ async def _seats(visitor: Visitor, event: EventOut) -> tuple[Seats, Occupancy]:
 def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[SalesRow]:
     """Return a row for each ticket type and add-on, omitting types whose sale ended with nothing sold."""
     titles = ticket_type_titles(visitor, event)
-    lines = []
-    types = ticket_types(event)
-    for ticket in types:
-        counts = [row for row in totals.tickets if row.category in ticket.keys]
-        last = ticket.last
-        taken, waiting = sum(row.taken for row in counts), sum(row.waiting for row in counts)
-        if not (counts and (taken or waiting or not is_over(last.closes_at, visitor.fmt.now_ms))):
+    sales_rows = []
+    stepped_types = ticket_types(event)
+    for stepped_type in stepped_types:
+        step_totals = [row for row in totals.tickets if row.category in stepped_type.keys]
+        final_step = stepped_type.last
+        taken, waiting = sum(row.taken for row in step_totals), sum(row.waiting for row in step_totals)
+        if not (step_totals and (taken or waiting or not is_over(final_step.closes_at, visitor.fmt.now_ms))):
             continue
-        sold = {row.category for row in counts if row.taken} or {last.key}
-        prices = (ticket_type.price for ticket_type in event.categories if ticket_type.key in sold)
+        sold_step_keys = {row.category for row in step_totals if row.taken} or {final_step.key}
+        prices = (ticket_type.price for ticket_type in event.categories if ticket_type.key in sold_step_keys)
         price = " / ".join(visitor.fmt.price(step.amount_minor, step.currency) for step in prices)
-        limit = 0 if event.status == "cancelled" else seat_limit(event, ticket, types)
-        title = _programme_titles(visitor, event, ticket) or titles[ticket.key]
-        taken, waiting, limit = (seats // ticket.seat_count for seats in (taken, waiting, limit))
-        lines.append(SalesRow("" if ticket.steps else ticket.key, title, price, taken, waiting, limit))
-    return lines
+        limit = 0 if event.status == "cancelled" else seat_limit(event, stepped_type, stepped_types)
+        title = _programme_titles(visitor, event, stepped_type) or titles[stepped_type.key]
+        # The totals count seats, but the row counts tickets: 8 seats are 2 group tickets for four.
+        taken, waiting, limit = (seats // stepped_type.seat_count for seats in (taken, waiting, limit))
+        sales_rows.append(
+            SalesRow(
+                category="" if stepped_type.steps else stepped_type.key,
+                title=title,
+                price=price,
+                taken=taken,
+                waiting=waiting,
+                most=limit,
+            )
+        )
+    return sales_rows
 
 
 def _programme_titles(visitor: Visitor, event: EventOut, ticket: SteppedTicketType) -> str:
@@ -256,8 +272,8 @@ def _programme_titles(visitor: Visitor, event: EventOut, ticket: SteppedTicketTy
 
 def _waiting(event: EventOut, totals: EventSummary) -> int:
     """Count the people on the waitlist. One order may be for several people."""
-    tickets = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
-    return sum(row.waiting for row in totals.tickets if row.category in tickets)
+    admission_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
+    return sum(row.waiting for row in totals.tickets if row.category in admission_keys)
 
 
 async def _chart(visitor: Visitor, event: EventOut, curve: Curve, compared: EventOut | None) -> Chart | None:
@@ -281,12 +297,12 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     if impact.paid_elsewhere:
         amount = visitor.fmt.money(impact.elsewhere_minor, event.categories[0].price.currency)
         note = f"{words['paid_elsewhere'].format(count=impact.paid_elsewhere, money=amount)} {note}".strip()
-    if payment_totals is not None and impact.written_off_minor:
+    if payment_totals is not None and impact.written_off_minor:  # chargeback debts that are dropped
         amount = visitor.fmt.money(impact.written_off_minor, payment_totals.currency)
         note = f"{words['written_off'].format(money=amount)} {note}".strip()
     if payment_totals is None or not payment_totals.payers:
         return ask_confirmation(visitor, event, fields, question, people, note=note)
-    unsent = await visitor.api.read(UnsentRefunds, f"{path}/unsent-refunds")
+    unsent = await visitor.api.read(UnsentRefunds, f"{path}/unsent-refunds")  # owed, but cannot be sent
     money, unsent_amount = (
         visitor.fmt.money(minor, payment_totals.currency)
         for minor in (payment_totals.returnable_minor - unsent.unsent_minor, unsent.unsent_minor)
@@ -306,7 +322,7 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
         if not _is_full_refund_promised(event, now_ms):
             options.append(("", words["return_later"]))
     elif _is_full_refund_promised(event, now_ms):
-        fields, choice = fields | {"return_money": "1"}, "return_promised"
+        fields, choice = fields | {"return_money": "1"}, "return_promised"  # the organizer has no choice
     elif impact.from_day and await visitor.console.has_rules(event.id, Fix.EXACT_PARTIAL_REFUND.since):
         amount = visitor.fmt.money(impact.refund_minor, payment_totals.currency)
         options = [
@@ -337,7 +353,10 @@ def _is_full_refund_promised(event: EventOut, now_ms: int) -> bool:
 
 
 def _is_occurrence(event: EventOut) -> bool:
-    """Whether the event is an occurrence of a series, rather than the event that sells its passes."""
+    """Whether the event is an occurrence of a series.
+
+    A series can also have an event that only sells multi-visit passes. Its ticket types have a `card`.
+    """
     return bool(event.series) and not event.categories[0].card
 
 

@@ -1,7 +1,8 @@
 """Presents the prediction of server load at the start of a ticket sale as sentences, a table and a chart.
 
-A `change` is a suggested improvement, such as more memory. A `draw` is a ticket lottery, which can be
-suggested in order to avoid the rush.
+The organizer enters a plan, such as 20,000 people competing for 5,000 seats. The API predicts waiting times
+as ranges, and gives a verdict: the server copes (`HOLDS`), is `SLOW`, may fail (`CLOSE`) or `FAILS`. It also
+suggests changes, such as more memory, or a draw (ticket lottery) that avoids the rush.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from veltrix.texts import texts
 
 _SECONDS_PER_UNIT: Final = {"seconds": 1, "minutes": 60, "hours": 3_600}
 _MAX_SECONDS_BY_UNIT: Final = {"seconds": 300, "minutes": 5 * 3_600}
+"""The longest duration that is shown in each unit. Longer durations are shown in hours."""
 _MIB: Final = 2**20
 _GIB: Final = 2**30
 _QUEUE_NEUTRAL_CHANGES: Final = (ChangeKind.MEMORY, ChangeKind.MAIL_LIMIT, ChangeKind.PAY_LATER)
@@ -39,6 +41,7 @@ class QueueChart(NamedTuple):
     """A chart of the queue length over time, as SVG paths in a box of 100 by 100."""
 
     line: str
+    """The path of the queue with the current setup."""
     faster: str
     """The path of the queue after the best suggested change, which `legend` names."""
     legend: str
@@ -54,6 +57,7 @@ class PlanView(NamedTuple):
     """The headline, which says whether the server will cope."""
     detail: str
     rows: list[tuple[str, str]]
+    """The label and the value of each row of the table."""
     failure: str
     """A sentence about the effect of a process or machine failure."""
     changes: list[tuple[str, str]]
@@ -71,29 +75,30 @@ class PredictionPresenter:
         self._words = texts(fmt.language, "console")["plan"]
 
     def view(self, prediction: PredictionOut, plan: PlanOut) -> PlanView:
-        trouble = prediction.trouble
+        overload = prediction.trouble
         headline, detail = (
-            self._describe_trouble(trouble, prediction.verdict)
-            if trouble
+            self._describe_trouble(overload, prediction.verdict)
+            if overload
             else self._describe_success(prediction, plan.seats)
         )
+        # A draw will allocate the seats, so the sentence about selling out is dropped.
         if plan.draw is DrawState.PENDING:
             exceeds_limit = plan.people > limits.DRAW_ENTRIES_MAX
             limit_warning = (
                 self._words["draw"]["full"].format(count=limits.DRAW_ENTRIES_MAX) if exceeds_limit else ""
             )
-            detail = f"{detail if trouble else ''} {self._words['draw']['pending']} {limit_warning}".strip()
+            detail = f"{detail if overload else ''} {self._words['draw']['pending']} {limit_warning}".strip()
         return PlanView(
-            headline,
-            detail,
-            list(self._rows(prediction, plan.seats)),
-            self._failure(prediction.failure),
-            [
+            answer=headline,
+            detail=detail,
+            rows=list(self._rows(prediction, plan.seats)),
+            failure=self._failure(prediction.failure),
+            changes=[
                 (self._title(change), self._effect(change, prediction.verdict))
                 for change in prediction.changes
             ],
-            self._chart(prediction),
-            self._draw_effect(prediction),
+            chart=self._chart(prediction),
+            draw=self._draw_effect(prediction),
         )
 
     def duration(self, seconds: float, unit: str = "") -> str:
@@ -109,12 +114,14 @@ class PredictionPresenter:
         return str(self._words["range" if low else "up_to"].format(low=low, high=self.duration(seconds.high)))
 
     def _describe_success(self, prediction: PredictionOut, seats: int) -> tuple[str, str]:
+        """Return the headline and the detail for a sale without overload."""
         words = self._words
         sold_out = prediction.sold_out_s
         sentence = (
             words["yes"] if prediction.verdict is Verdict.HOLDS else words["slow"][prediction.waits_for]
         )
         headline = sentence.format(time=self.duration(prediction.total_wait_s.high))
+        # These people find no free connection, and get a page that retries.
         if prediction.turned_away:
             headline += " " + words["turned_away"].format(count=prediction.turned_away)
         if not seats:
@@ -128,6 +135,7 @@ class PredictionPresenter:
         share = format_percent(max(1, round(trouble.share * 100)) * 100, self._fmt.language)
         low, high = (self._format_rounded(people) for people in (trouble.people.low, trouble.people.high))
         headline = self._words["close" if verdict is Verdict.CLOSE else "no"].format(share=share)
+        # The memory is not enough for even one buyer.
         if trouble.kind is TroubleKind.MEMORY and trouble.people.high < 1:
             return headline, self._words["no_memory"]
         return headline, self._words["trouble"][trouble.kind].format(low=low, high=high)
@@ -141,6 +149,8 @@ class PredictionPresenter:
         labels = self._words["rows"]
         memory = prediction.memory_bytes
         yield labels["seats"], self._fmt.count(seats)
+        # The times until half and all of the buyers have a response, until the last payment, and the last
+        # mail.
         times = {
             "half": prediction.half_answered_s,
             "all": prediction.all_answered_s,
@@ -161,6 +171,7 @@ class PredictionPresenter:
         yield labels["assumed"], ", ".join(assumed)
 
     def _failure(self, failure: PlanFailure) -> str:
+        """Describe the extra wait if a process crashes and, in a cluster, if a whole machine (node) fails."""
         if failure.node_s is None:
             return str(self._words["failure"].format(process=self.duration(failure.process_s)))
         process, node = self._durations(failure.process_s, failure.node_s)
@@ -175,6 +186,9 @@ class PredictionPresenter:
         return str(self._words["changes"][change.kind].format(count=value, processes=change.processes))
 
     def _effect(self, change: PlanChange, verdict: Verdict) -> str:
+        """Describe the wait before and after a change, and the new verdict unless the server already
+        copes.
+        """
         before, after = self._durations(change.before_s, change.after_s)
         effect = self._words["effects"][change.kind if change.kind in _QUEUE_NEUTRAL_CHANGES else "faster"]
         new_verdict_text = "" if verdict is Verdict.HOLDS else " " + self._words["then"][change.verdict]
@@ -206,14 +220,15 @@ class PredictionPresenter:
         unit = _unit_of(seconds)
         time_ticks = round_scale(max(1, math.ceil(seconds / _SECONDS_PER_UNIT[unit])))
         count_ticks = round_scale(peak)
+        # Ticks are in descending order, so the first one is the end of its axis.
         end_s = time_ticks[0] * _SECONDS_PER_UNIT[unit]
         return QueueChart(
-            _path(curve, end_s, count_ticks[0]),
-            _path(best.curve, end_s, count_ticks[0]) if best else "",
-            words["legend"].format(change=self._title(best)) if best else "",
-            count_ticks,
-            [words["axis"][unit].format(time=time) for time in reversed(time_ticks)],
-            words["chart"].format(
+            line=_path(curve, end_s, count_ticks[0]),
+            faster=_path(best.curve, end_s, count_ticks[0]) if best else "",
+            legend=words["legend"].format(change=self._title(best)) if best else "",
+            counts=count_ticks,
+            times=[words["axis"][unit].format(time=time) for time in reversed(time_ticks)],
+            description=words["chart"].format(
                 people=self._format_rounded(peak), time=self.span(prediction.all_answered_s)
             ),
         )

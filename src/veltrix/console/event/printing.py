@@ -52,11 +52,13 @@ _CHECKBOX_FIELDS: Final = {
     "certificates": ("logo",),
     "lists": ("signature",),
 }
+"""The design's switches for each kind of printout. Each adds an element, such as the logo."""
 _TEXT_FIELDS: Final = {
     "badges": ("question",),
     "certificates": ("heading", "text", "signer"),
     "lists": ("question",),
 }
+"""The design's text settings. `question` is the key of the registration question whose answer is printed."""
 _COLOUR_FIELD_PREFIX: Final = "colour."
 _COLOURS: Final = ("#c2410c", "#1d4ed8", "#15803d", "#7e22ce", "#b45309", "#0e7490", "#be123c", "#4d7c0f")
 """Default badge colours for ticket types."""
@@ -84,22 +86,25 @@ class PrintPages:
         if action == "preview":
             return await self._page(visitor, event, kind, fields)
         with on_problem(self._page, visitor, event, kind, fields):
+            # The API replaces the whole design, so the saved designs of the other kinds are sent too.
             design = msgspec.structs.asdict(await _design(visitor)) | {
                 kind: _parse_design(visitor, event, kind, fields)
             }
             await visitor.api.put(f"/v1/events/{event.id}/print-design", design)
             if fields.get("for_all"):  # also make it the organizer's default design
                 await visitor.api.put("/v1/print-design", design)
-        page = f"/console/events/{event.id}/print"
-        selection = selection_of(visitor)
+        editor_path = f"/console/events/{event.id}/print"
+        attendee_filters = selection_of(visitor)
         if action != "print":
-            return visitor.redirect(f"{page}?{urlencode({'kind': kind, **selection})}", "saved")
-        file = _FILE_BY_KIND[kind]
+            return visitor.redirect(f"{editor_path}?{urlencode({'kind': kind, **attendee_filters})}", "saved")
+        pdf_name = _FILE_BY_KIND[kind]
         options = {name: fields[name] for name in ("skip", "paper", "category", "status") if fields.get(name)}
         query = {
-            name: text for name, text in {**selection, **options}.items() if name in _PARAMS_BY_FILE[file]
+            name: text
+            for name, text in {**attendee_filters, **options}.items()
+            if name in _PARAMS_BY_FILE[pdf_name]
         }
-        return visitor.redirect(f"{page}/{file}?{urlencode(query)}")
+        return visitor.redirect(f"{editor_path}/{pdf_name}?{urlencode(query)}")
 
     @console_page("GET", "/events/{event}/print/{name}", "printFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
@@ -121,6 +126,7 @@ class PrintPages:
             return await visitor.api.send("GET", f"{base}/{name}", query=query)
         except Problem as problem:
             event = await read_event(visitor)
+            # Show the error in the editor for this kind of printout.
             kind = next(kind for kind, file in _FILE_BY_KIND.items() if file == name)
             fields = _fields(visitor, event, kind, await _design(visitor))
             return await self._page(visitor, event, kind, fields, problem)
@@ -132,7 +138,7 @@ class PrintPages:
         faults = visitor.faults(problem)
         selection = selection_of(visitor)
         parameters = visitor.query
-        page = f"/console/events/{event.id}/print"
+        editor_path = f"/console/events/{event.id}/print"
         design_fields = {name: text for name, text in fields.items() if name not in ("csrf", "key", "action")}
         return visitor.page(
             "print.html",
@@ -154,12 +160,13 @@ class PrintPages:
             if selection and selection != default_selection(event)
             else "",
             kinds=[
-                Link(label, f"{page}?{urlencode({'kind': name, **selection})}", current=name == kind)
+                Link(label, f"{editor_path}?{urlencode({'kind': name, **selection})}", current=name == kind)
                 for name, label in visitor.text["print"]["kinds"].items()
             ],
             chosen=fields.get("category") or parameters.get("category", ""),
             labels=_label_options(visitor),
             preview=urlencode(design_fields | {"kind": kind}),
+            # Members who are restricted to certain events cannot set the organizer's default design.
             general=not visitor.member.events,
         )
 
@@ -189,11 +196,13 @@ def _fields(visitor: Visitor, event: EventOut, kind: str, design: PrintDesign) -
     if kind == "certificates":
         fields |= {name: fields[name] or text for name, text in _default_texts(visitor, event).items()}
     if kind == "badges":
+        # `labels` is either the name of a label sheet, or a size in mm such as "90x55".
         labels = design.badges.labels
         is_preset = labels in LABEL_SHEETS or labels in _SINGLE_BADGE_SIZES
         fields["labels"] = labels if is_preset else _CUSTOM_SIZE
         fields["width"], fields["height"] = ("", "") if labels in LABEL_SHEETS else labels.split("x")
         fields["coloured"] = "1" if design.badges.colours else ""
+        # The palette is repeated, because there may be more ticket types than colours.
         default_colours = dict(zip(_ticket_type_keys(event), _COLOURS * len(event.categories), strict=False))
         fields |= {
             f"{_COLOUR_FIELD_PREFIX}{key}": colour

@@ -1,8 +1,10 @@
 """The page for refunds by bank transfer.
 
 It lists the refunds that are owed. The organizer collects them in a transfer file, uploads the file to their
-bank, and then marks it as sent. After a restore from backup, a refund is `unconfirmed` until the organizer
-says whether it had already been sent.
+bank, and then marks it as sent. A refund with an `obstacle`, such as an unknown account, stays out of files.
+
+Restoring a backup loses the record of what was sent after the backup. So that nobody is paid twice, the
+affected refunds and files are `unconfirmed` until the organizer says whether they had been sent.
 """
 
 from __future__ import annotations
@@ -67,8 +69,10 @@ class BankRefundPages:
         event = await read_event(visitor)
         with on_problem(_page, visitor):
             if action in _ACTIONS_TO_CONFIRM and not has_confirmed(fields):
-                question, people, money = await _confirmation_details(visitor, fields)
-                return ask_confirmation(visitor, event, fields, question, people, money=money)
+                confirmation_name, recipient_count, amount = await _confirmation_details(visitor, fields)
+                return ask_confirmation(
+                    visitor, event, fields, confirmation_name, recipient_count, money=amount
+                )
             if action == "make":
                 await visitor.api.post(_files_path(visitor), {})
             elif action == "sent":
@@ -98,22 +102,20 @@ async def _confirmation_details(visitor: Visitor, fields: Fields) -> tuple[str, 
     if action == "returned":
         transfer = await _chosen_transfer(visitor, fields)
         return "refund_returned", 1, visitor.fmt.money(transfer.amount_minor, transfer.currency)
-    chosen = next((file for file in await _files(visitor) if file.id == fields.get("file")), None)
-    if chosen is None:
+    chosen_file = next((file for file in await _files(visitor) if file.id == fields.get("file")), None)
+    if chosen_file is None:
         raise Problem("not_found")
-    money = visitor.fmt.money(chosen.amount_minor, chosen.currency)
+    amount = visitor.fmt.money(chosen_file.amount_minor, chosen_file.currency)
     if action == "discard":
-        return "discard_refunds", 0, money
-    if chosen.unconfirmed:
-        return "refunds_were_sent", 0, money
+        return "discard_refunds", 0, amount
+    if chosen_file.unconfirmed:
+        return "refunds_were_sent", 0, amount
     # A file is outdated if some of its transfers must no longer be sent.
-    return "outdated_refunds_sent" if chosen.outdated else "refunds_sent", chosen.people, money
+    return "outdated_refunds_sent" if chosen_file.outdated else "refunds_sent", chosen_file.people, amount
 
 
 async def _registrations_without_account(visitor: Visitor) -> list[str]:
-    """Return the ids of the registrations, on the first page of refunds, whose holder can be asked for
-    bank details.
-    """
+    """Return the ids of the registrations to ask for bank details, from the first page of refunds."""
     refunds = (await _refunds(visitor)).items
     return list(dict.fromkeys(refund.registration for refund in refunds if _can_be_asked(refund)))
 
@@ -128,12 +130,18 @@ async def _ask_for_accounts(visitor: Visitor) -> None:
         }
         for language in written_languages(visitor.offered_languages, event.languages)
     }
-    people = ",".join(await _registrations_without_account(visitor))
-    message = {"to": {"registrations": people}, "texts": localized, "guests": False, "send": {"when": "now"}}
+    registration_ids = ",".join(await _registrations_without_account(visitor))
+    message = {
+        "to": {"registrations": registration_ids},
+        "texts": localized,
+        "guests": False,
+        "send": {"when": "now"},
+    }
     await visitor.api.post(f"{_event_path(visitor)}/messages", message)
 
 
 async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
+    """Render the refunds and files, or the transfers of the sent file that the `file` parameter names."""
     event = await read_event(visitor)
     query = visitor.query
     files = await _files(visitor)
@@ -141,9 +149,9 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
         if file.id == query.get("file") and file.state == "sent":
             transfers = await _transfers(visitor, file.id)
             return visitor.page("refund_file.html", problem, event=event, file=file, transfers=transfers)
-    page = await _refunds(visitor, query.get("cursor", ""))
-    unconfirmed = [refund for refund in page.items if refund.unconfirmed and not refund.file]
-    unsent = [file for file in files if file.state != "sent"]
+    refund_page = await _refunds(visitor, query.get("cursor", ""))
+    unconfirmed = [refund for refund in refund_page.items if refund.unconfirmed and not refund.file]
+    unsent_files = [file for file in files if file.state != "sent"]
     backup_time = ""
     if unconfirmed or any(file.unconfirmed for file in files):
         tasks = await visitor.api.read(RestoreTasks, f"{_event_path(visitor)}/restore-tasks")
@@ -152,28 +160,31 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
         "bank_refunds.html",
         problem,
         event=event,
-        refunds=[refund for refund in page.items if refund not in unconfirmed],
-        next_cursor=page.next_cursor,
+        refunds=[refund for refund in refund_page.items if refund not in unconfirmed],
+        next_cursor=refund_page.next_cursor,
         can_make_file=any(
-            not (refund.obstacle or refund.file or refund.unconfirmed) for refund in page.items
+            not (refund.obstacle or refund.file or refund.unconfirmed) for refund in refund_page.items
         ),
-        can_ask=any(map(_can_be_asked, page.items)),
+        can_ask=any(map(_can_be_asked, refund_page.items)),
         unconfirmed=unconfirmed,
         since=backup_time,
-        unsent_files=unsent,
+        unsent_files=unsent_files,
         sent_files=[file for file in files if file.state == "sent"],
         outdated={
             file.id: [transfer for transfer in await _transfers(visitor, file.id) if transfer.outdated]
-            for file in unsent
+            for file in unsent_files
             if file.outdated
         },
     )
 
 
 def _selection(fields: Fields) -> dict[str, Any]:
-    """Return the request fields that select only the refunds the page showed, as more may be owed by now."""
-    order = {"order": fields["order"]} if fields.get("order") else {}
-    return {"registrations": fields.get("registrations", "").split(), **order}
+    """Return the request fields that select only the refunds the page showed, as more may be owed by now.
+
+    A registration has several payers if its ticket changed hands. `order` identifies one of them.
+    """
+    payer_filter = {"order": fields["order"]} if fields.get("order") else {}
+    return {"registrations": fields.get("registrations", "").split(), **payer_filter}
 
 
 async def _refunds(visitor: Visitor, cursor: str = "") -> TransferRefundPage:
@@ -197,7 +208,11 @@ async def _chosen_transfer(visitor: Visitor, fields: Fields) -> FileTransfer:
 
 
 def _can_be_asked(refund: TransferRefund) -> bool:
-    """Whether to message the holder for bank details. Previous holders are asked in their refund mail."""
+    """Whether a message to the current ticket holder can obtain the missing bank details.
+
+    A refund has no name if the payer's data was erased. A payer who has passed the ticket on
+    (`previous_holder`) is asked in the refund mail instead.
+    """
     lacks_account = refund.obstacle in ("no_account", "no_name", "own_account")
     return bool(refund.name) and lacks_account and not (refund.previous_holder or refund.unconfirmed)
 

@@ -1,4 +1,11 @@
-"""The invoice settings pages: initial setup, summary, and a dialog for each part of the summary."""
+"""The pages for the seller details and VAT settings that appear on an organizer's invoices.
+
+The first visit shows one setup form. Afterwards the page is a summary, in which each row (a "part", such as
+"seller" or "vat") opens a dialog with its own fields.
+
+The settings must fit the ticket types. If a paid ticket has no VAT, invoices must state the reason
+(`exempt`). An organizer who charges no VAT at all can issue plain `receipts` instead.
+"""
 
 from __future__ import annotations
 
@@ -87,6 +94,7 @@ class InvoiceSettingPages:
         saved = await invoice_details(visitor)
         part = fields.get("part", "")
         part = part if saved and part in _FIELDS_BY_PART else ""
+        # The API replaces all settings, so start from the saved ones and overwrite this form's fields.
         body = msgspec.structs.asdict(saved or InvoiceDetails(name=""))
         for name in _FIELDS_BY_PART.get(part, InvoiceDetails.__struct_fields__):
             body[name] = name in fields if name in _CHECKBOX_FIELDS else fields.get(name, "").strip()
@@ -103,6 +111,7 @@ class InvoiceSettingPages:
 
 
 def _country_of(vat_id: str) -> str:
+    """Return the country that a VAT ID's prefix stands for, such as "DE"; empty if it is unknown."""
     prefix = (parse_vat_id(vat_id, "") or vat_id)[:2].upper()
     country = _VAT_COUNTRIES.get(prefix, prefix)
     return country if country in country_names("en") else ""
@@ -112,9 +121,9 @@ async def _vat_questions(visitor: Visitor, values: dict[str, Any]) -> list[str]:
     """Return the VAT fields that the setup must ask for, given the ticket types' tax rates."""
     if not await _find_ticket_type(visitor, _has_vat, "draft", "open"):
         return ["receipts", "exempt"]
-    has_exempt = await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
+    vat_free_ticket = await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
     # Some tickets have VAT: show "receipts" only if it is checked, and "exempt" only if others have no VAT.
-    return ["receipts"] * bool(values.get("receipts")) + ["exempt"] * bool(has_exempt)
+    return ["receipts"] * bool(values.get("receipts")) + ["exempt"] * bool(vat_free_ticket)
 
 
 async def _form(
@@ -127,6 +136,7 @@ async def _form(
     """Render a part's dialog, or the full setup if no part is given or other fields have errors."""
     faults = {name: text for name, text in (faults or {}).items() if name in values}
     is_dialog = bool(part) and faults.keys() <= set(_FIELDS_BY_PART[part])
+    # The setup form starts small, and adds the relevant VAT fields and any field with an error.
     required_fields = [] if is_dialog else [*await _vat_questions(visitor, values), *faults]
     extra_fields = [name for name in dict.fromkeys(required_fields) if name not in _SETUP_FIELDS]
     visible_fields = _FIELDS_BY_PART[part] if is_dialog else (*_SETUP_FIELDS, *extra_fields)
@@ -146,6 +156,7 @@ async def _form(
         seller="{}, {}, {} {}".format(*address_parts) if is_address_complete else "",
         action=with_origin(_PAGE, origin),
         back=origin or (_PAGE if is_dialog else "/console/finances"),
+        # Values without a visible input are submitted as hidden fields, so that saving keeps them.
         kept={
             name: "1" if value is True else value
             for name, value in values.items()
@@ -189,13 +200,13 @@ def _settings(visitor: Visitor, details: InvoiceDetails) -> Iterator[Setting]:
 async def _warnings(visitor: Visitor, details: InvoiceDetails) -> list[str]:
     words = document_words(visitor, receipts=details.receipts)
     warnings = []
-    if details.receipts and (ticket := await _find_ticket_type(visitor, _has_vat, "draft", "open")):
-        warnings.append(words["vat_shown"].format(ticket=ticket))
+    if details.receipts and (ticket_label := await _find_ticket_type(visitor, _has_vat, "draft", "open")):
+        warnings.append(words["vat_shown"].format(ticket=ticket_label))
     if _profile(details) is Profile.FRANCE:
         if missing := _missing_field_labels(visitor, details):
             warnings.append(words["france_missing"].format(missing=missing))
-        if ticket := await _find_ticket_type(visitor, _has_non_french_vat, "draft", "open"):
-            warnings.append(words["france_vat"].format(ticket=ticket))
+        if ticket_label := await _find_ticket_type(visitor, _has_non_french_vat, "draft", "open"):
+            warnings.append(words["france_vat"].format(ticket=ticket_label))
     return warnings
 
 
@@ -213,13 +224,16 @@ def _missing_field_labels(visitor: Visitor, details: InvoiceDetails) -> str:
 async def _vat_faults(visitor: Visitor, body: dict[str, Any], saved: InvoiceDetails | None) -> Fields:
     """Validate VAT settings: invoices need a reason for VAT-free tickets, and receipts must not have VAT."""
     words = visitor.text["invoices"]
+    # Only switching to receipts is refused. If they are already in use, `_warnings` reports the VAT.
     if body["receipts"]:
-        ticket = (
+        ticket_label = (
             "" if saved and saved.receipts else await _find_ticket_type(visitor, _has_vat, "draft", "open")
         )
-        return {"receipts": words["vat_entered"].format(ticket=ticket)} if ticket else {}
-    ticket = "" if body["exempt"] else await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
-    return {"exempt": words["exempt_needed"].format(ticket=ticket)} if ticket else {}
+        return {"receipts": words["vat_entered"].format(ticket=ticket_label)} if ticket_label else {}
+    ticket_label = (
+        "" if body["exempt"] else await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
+    )
+    return {"exempt": words["exempt_needed"].format(ticket=ticket_label)} if ticket_label else {}
 
 
 def _lacks_postcode(body: dict[str, Any]) -> bool:
@@ -237,6 +251,7 @@ def _lacks_vat(ticket_type: CategoryOut) -> bool:
 
 
 def _vat_percents(ticket_type: CategoryOut) -> set[float]:
+    """Return all VAT rates of a ticket type. Parts of its price, such as a meal, may have their own rates."""
     return {ticket_type.tax_percent, *(part.tax_percent for part in ticket_type.tax_parts)}
 
 
@@ -251,8 +266,7 @@ def _has_non_french_vat(ticket_type: CategoryOut) -> bool:
 async def _find_ticket_type(
     visitor: Visitor, predicate: Callable[[CategoryOut], bool], *statuses: str
 ) -> str:
-    """Return "TICKET TYPE, EVENT" for the first paid ticket type that matches `predicate`, or an empty
-    string.
+    """Return "TICKET TYPE, EVENT" for the first paid ticket type that matches `predicate`; empty if none.
 
     Only events with one of the given statuses are searched.
     """

@@ -1,4 +1,11 @@
-"""Pages that connect and configure the payment provider account. The provider `practice` is test mode."""
+"""Pages that connect and configure the organizer's account at a payment provider (Stripe or Mollie).
+
+The organizer enters the provider's API key, chooses payment methods, and can run a check of the connection.
+There are two ways to try payments without real money:
+
+- Test mode uses the built-in provider "practice". Its orders are deleted when the mode ends.
+- A real provider's test key issues valid tickets, so switching to one during a sale needs confirmation.
+"""
 
 from __future__ import annotations
 
@@ -26,12 +33,13 @@ _PAGE: Final = "/console/payment-account"
 _ACCOUNT: Final = "/v1/payment-account"
 _CHECK: Final = f"{_ACCOUNT}/check"
 _TEST_KEY: Final = re.compile(r"(?:[sr]k_)?test_")
+"""Matches the start of a test key: `sk_test_` or `rk_test_` at Stripe, and `test_` at Mollie."""
 _EVENTS_SEARCHED: Final = 200
 METHODS: Final = {
     "stripe": ("card", "paypal", "link", "ideal", "bancontact", "eps", "twint", "klarna"),
     "mollie": ("creditcard", "paypal", "ideal", "bancontact", "eps", "twint", "applepay"),
 }
-"""The payment methods that settle at once, by provider. The names are the providers'."""
+"""The payment methods that settle at once, under the providers' names. The keys are the real providers."""
 _DIALOGS_BY_PROVIDER: Final = {"stripe": ("webhook", "methods"), "mollie": ("payouts", "methods")}
 """Each provider's settings dialogs, other than the one for the API key."""
 
@@ -89,6 +97,7 @@ class PaymentAccountPages:
             return await _page(visitor, account, problem)
         return_path = origin_of(visitor)  # the event page from which the visitor came, if any
         account = await _account(visitor)
+        # Ask for Stripe's missing webhook secret before the visitor leaves the account's pages.
         if return_path and account and account.provider == "stripe" and not account.notice_secret_set:
             return _dialog(visitor, account, fields | {"part": "webhook"})
         return visitor.redirect(return_path or _PAGE, "saved")
@@ -102,11 +111,13 @@ class PaymentAccountPages:
 
     @console_form("/payment-account/check", "checkPaymentAccount", Scope.ADMIN)
     async def check(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        """Start a check of the account against the provider, or continue the current check."""
         await visitor.api.post(f"{_CHECK}/continue" if fields.get("action") == "continue" else _CHECK)
         return visitor.redirect(f"{_PAGE}/check")
 
     @console_page("GET", "/payment-account/check/file", "accountCheckFile", Scope.ADMIN)
     async def report(self, visitor: Visitor) -> HttpResponse:
+        """Download the last check's result as JSON."""
         report = msgspec.json.format(msgspec.json.encode(await visitor.api.read(AccountCheckOut, _CHECK)))
         return HttpResponse(
             200, report, [(b"content-disposition", b'attachment; filename="account-check.json"')]
@@ -177,6 +188,7 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
         for event in await _events_with_online_payment(visitor, "open")
         if event.payment and not event.payment.transfer and not event.payment.at_door
     ]
+    # The variant with the suffix "_selling" warns about these events.
     confirmation_name = (
         "end_practice" if account.provider == "practice" else "remove_account"
     ) + "_selling" * bool(online_only_events)
@@ -206,6 +218,7 @@ async def _refused_prices(visitor: Visitor, provider: str) -> list[Notice]:
             link = Link(
                 visitor.text["payment_account"]["change_price"], f"/console/events/{event.id}/tickets"
             )
+            # The occurrences of a series share a key, so that the same warning appears only once.
             notices[event.series or event.id, text] = Notice(text_of(event.title, visitor), text, "bad", link)
     return list(notices.values())
 

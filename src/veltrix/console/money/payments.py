@@ -1,4 +1,8 @@
-"""An event's Money tab: totals, payments, and questions (payments that need the organizer's decision)."""
+"""An event's Money tab: its totals, the payments that need a decision, and the list of all payments.
+
+A payment that needs a decision is shown as a "question". It is either a bank transfer that matches no order,
+or an online payment with a dispute or a failed refund. Amounts named `*_minor` are in minor currency units.
+"""
 
 from __future__ import annotations
 
@@ -53,15 +57,14 @@ class Figure(NamedTuple):
 
 
 class ListedPayment(NamedTuple):
-    """A row of the payment list.
-
-    `reference` is shown only for manual payments, as it is otherwise just an id.
-    """
+    """A row of the payment list."""
 
     payment: PaymentRow
     when: str
     reference: str
+    """The reference of a manually recorded payment. Other references are just ids, and are not shown."""
     status: Badge | None
+    """What the registration still owes or is owed, if anything."""
 
 
 class PaymentPages:
@@ -74,7 +77,11 @@ class PaymentPages:
 
     @console_form("/events/{event}/payments", "settlePayment", Scope.WRITE)
     async def settle(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Resolve an unmatched transfer or a problem with an online payment."""
+        """Resolve an unmatched transfer or a problem with an online payment.
+
+        For an online payment, the action "dealt_with" dismisses the problem, and "returned" also records that
+        the organizer has paid the failed refund in another way.
+        """
         action = fields.get("action", "")
         if action == "returned" and not has_confirmed(fields):
             return await _confirm_manual_refund(visitor, fields) or visitor.redirect(payments_page(visitor))
@@ -89,7 +96,7 @@ class PaymentPages:
 
 async def _confirm_manual_refund(visitor: Visitor, fields: Fields) -> HttpResponse | None:
     """Ask for confirmation before recording failed refunds as sent; None if they are already settled."""
-    for payment in await _problems(visitor):
+    for payment in await _troubled_online_payments(visitor):
         if payment.id == fields.get("payment") and (owed := owed_refunds(payment)):
             recipient_count = len({refund.registration for refund in owed})
             # After a ticket transfer, the original payer (`owed_to`) is notified too.
@@ -106,8 +113,8 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
         return dialog
     event = await read_event(visitor)
     cursor = visitor.query.get("cursor", "")
-    transfers = await read_unmatched_payments(visitor)
-    page = await visitor.api.read(
+    unmatched_transfers = await read_unmatched_payments(visitor)
+    payment_page = await visitor.api.read(
         PaymentPage, f"/v1/events/{event.id}/payments", cursor=cursor, limit=_PAGE_SIZE
     )
     sums = (await summary_of(visitor, event.id)).payments
@@ -115,21 +122,27 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
         "payments.html",
         problem,
         event=event,
+        # Whether to warn that the online payments are only tests.
         practising=sums and sums.received.get("provider") and await uses_test_payments(visitor, event),
         fault_texts=fault_texts(visitor, problem),
         figures=await _figures(visitor, event, sums) if sums else [],
         questions=[
             *await _online_questions(visitor, event),
-            *(transfer_question(visitor, question) for question in transfers.items),
+            *(transfer_question(visitor, question) for question in unmatched_transfers.items),
         ],
-        unlisted=transfers.total - len(transfers.items),
-        has_transfers=bool(transfers.items),
-        page=page,
-        rows=list(_rows(visitor, event, page.items)),
+        unlisted=unmatched_transfers.total - len(unmatched_transfers.items),
+        has_transfers=bool(unmatched_transfers.items),
+        page=payment_page,
+        rows=list(_rows(visitor, event, payment_page.items)),
     )
 
 
 async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> list[Figure]:
+    """Return the totals: received, still due, to be refunded, charged back and refunded.
+
+    `paid_minor` is a net amount. If 1,000 was received, 200 refunded (`returned_minor`) and 50 charged back,
+    it is 750. The amount received is therefore the sum of the three.
+    """
     words = visitor.text["payments"]
 
     def money(minor: int) -> str:
@@ -149,15 +162,16 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
         )
     ]
     # A refund is undecided until the organizer grants it or keeps the money as a fee.
-    label = words["to_return"]
+    refund_label = words["to_return"]
     refund_minor = sums.refund_minor
     undecided_note = ""
     if event.status == "cancelled":
+        # Buyers owe nothing any more, and get everything back except earlier cancellation fees.
         refund_minor = sums.paid_minor - sums.fee_minor
     else:
         figures.append(Figure(words["still_owed"], money(sums.due_minor), link=orders_link("due")))
         if undecided_minor := min(sums.undecided_minor, refund_minor):
-            label = words["open_refunds"]
+            refund_label = words["open_refunds"]
             if undecided_minor < refund_minor:
                 undecided_note = words["undecided_part"].format(amount=money(undecided_minor))
     bank_refunds = await visitor.api.read(
@@ -167,8 +181,8 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
     refund_link = (
         bank_refunds_link if bank_refunds.items or bank_refunds.next_cursor else orders_link("refund_owed")
     )
-    figures.append(Figure(label, money(refund_minor), undecided_note, refund_link))
-    if sums.withdrawn_minor:
+    figures.append(Figure(refund_label, money(refund_minor), undecided_note, refund_link))
+    if sums.withdrawn_minor:  # taken back by banks in chargebacks
         figures.append(Figure(visitor.text["books"]["withdrawn"], money(sums.withdrawn_minor)))
     return [*figures, Figure(words["returned"], money(sums.returned_minor))]
 
@@ -179,18 +193,20 @@ def _rows(visitor: Visitor, event: EventOut, payments: list[PaymentRow]) -> Iter
     for payment in payments:
         when = visitor.fmt.ago(payment.time, event.time_zone) if payment.time else ""
         status = None
+        # Negative rows are refunds and chargebacks.
         if payment.amount_minor >= 0 and payment.registration not in seen:
             seen.add(payment.registration)
             status = _balance(visitor, payment)
         yield ListedPayment(
-            payment,
-            visitor.fmt.day(payment.day, short=True) if payment.day else when,
-            payment.reference if payment.source == MoneySource.BY_HAND else "",
-            status,
+            payment=payment,
+            when=visitor.fmt.day(payment.day, short=True) if payment.day else when,
+            reference=payment.reference if payment.source == MoneySource.BY_HAND else "",
+            status=status,
         )
 
 
 def _balance(visitor: Visitor, payment: PaymentRow) -> Badge | None:
+    """Describe the balance of the payment's registration. A negative `due_minor` is owed to the buyer."""
     if not payment.due_minor:
         return None
     state = "missing" if payment.due_minor > 0 else "undecided" if payment.undecided else "to_return"
@@ -199,7 +215,7 @@ def _balance(visitor: Visitor, payment: PaymentRow) -> Badge | None:
 
 
 async def _online_questions(visitor: Visitor, event: EventOut) -> list[Question]:
-    payments = await _problems(visitor)
+    payments = await _troubled_online_payments(visitor)
     names = await contact_names_by_id(
         visitor, event.id, [concerned_registration(payment) for payment in payments]
     )
@@ -209,7 +225,7 @@ async def _online_questions(visitor: Visitor, event: EventOut) -> list[Question]
     ]
 
 
-async def _problems(visitor: Visitor) -> list[PaymentShown]:
+async def _troubled_online_payments(visitor: Visitor) -> list[PaymentShown]:
     return (await visitor.api.read(PaymentList, _problems_path(visitor))).items[:_PAGE_SIZE]
 
 

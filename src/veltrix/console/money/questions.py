@@ -1,7 +1,8 @@
 """View models for payments that need the organizer's decision, rendered by `money_parts.html`.
 
-Each is shown as a "question" with buttons as answers. It is either a bank transfer that could not be matched
-to an order, or an online payment with a dispute or a failed refund.
+Each is shown as a "question" with buttons as answers. For example, a bank transfer of 40 arrives for an order
+that owes 50, and the organizer can accept it as enough, ask for the rest, or choose another order. Online
+payments raise a question if they are disputed or their refund failed.
 """
 
 from __future__ import annotations
@@ -41,8 +42,10 @@ class Question:
     """The people to whom the payment may belong, listed after `explanation`."""
     answers: Sequence[Link] = ()
     menu: Sequence[Link] = ()
+    """Further answers, which appear only in a drop-down menu."""
     payer_href: str = ""
     account: str = ""
+    """The payer's bank account, if known."""
 
 
 def transfer_question(visitor: Visitor, question: PaymentQuestion) -> Question:
@@ -50,30 +53,31 @@ def transfer_question(visitor: Visitor, question: PaymentQuestion) -> Question:
     words = visitor.text["payments"]
     # `suggestion` lists the orders to which the transfer probably belongs, each with its share.
     explanation = words["reasons"][question.reason]
-    parts = question.suggestion
-    if parts:
+    candidates = question.suggestion
+    if candidates:
         explanation += f" {words['by'][question.suggested_by]}"
-    elif question.taken_from:
+    elif question.taken_from:  # the order for which the transfer was once recorded by mistake
         explanation = f"{explanation} {words['taken_from']}"
-        parts = [question.taken_from]
-    text = words["erased"] if question.text is None else question.text
+        candidates = [question.taken_from]
+    reference_text = words["erased"] if question.text is None else question.text
     day = question.day and visitor.fmt.day(question.day, short=True)
-    is_dismissed_by_answer = question.reason in ("recorded_before", "other_currency")
-    dismiss = words["dismiss" if "event" in visitor.request.params else "dismiss_everywhere"]
+    has_dismiss_button = question.reason in ("recorded_before", "other_currency")
+    dismiss_label = words["dismiss" if "event" in visitor.request.params else "dismiss_everywhere"]
     return Question(
-        question.id,
-        visitor.fmt.money(question.amount_minor, question.currency),
-        question.payer or "",
-        " · ".join(filter(None, (text, day))),
-        explanation,
-        [_person(visitor, question, part) for part in parts],
-        _transfer_answers(visitor, question),
-        () if is_dismissed_by_answer else [Link(dismiss, "", action="dismiss")],
+        payment=question.id,
+        amount=visitor.fmt.money(question.amount_minor, question.currency),
+        payer=question.payer or "",
+        source=" · ".join(filter(None, (reference_text, day))),
+        explanation=explanation,
+        people=[_person(visitor, question, candidate) for candidate in candidates],
+        answers=_transfer_answers(visitor, question),
+        menu=() if has_dismiss_button else [Link(dismiss_label, "", action="dismiss")],
         account=question.account or "",
     )
 
 
 def _person(visitor: Visitor, question: PaymentQuestion, part: SuggestedPart) -> PersonLink:
+    """Link to a candidate order, noting its event and its amount due if they are not the expected ones."""
     words = visitor.text["payments"]
     notes = []
     if part.event.id != visitor.request.params.get("event"):
@@ -85,7 +89,11 @@ def _person(visitor: Visitor, question: PaymentQuestion, part: SuggestedPart) ->
 
 
 def _transfer_answers(visitor: Visitor, question: PaymentQuestion) -> list[Link]:
-    """Return the possible answers for an unmatched transfer, the suggested one first."""
+    """Return the possible answers for an unmatched transfer, the suggested one first.
+
+    The action "record" books the transfer as suggested, "accept" also waives what is still missing, and
+    "dismiss" books nothing.
+    """
     words = visitor.text["payments"]
     reason = question.reason
 
@@ -100,8 +108,9 @@ def _transfer_answers(visitor: Visitor, question: PaymentQuestion) -> list[Link]
     missing_minor = sum(part.due_minor for part in question.suggestion) - question.amount_minor
     if reason == "other_currency":
         return [answer("dealt_with", "dismiss")]
-    if reason == "returned_refund":
+    if reason == "returned_refund":  # it looks like a refund that the bank has sent back
         return [answer("refund_returned", "record"), choose("new_payment")]
+    # The transfer may duplicate a payment that was recorded by hand or from another bank statement.
     if reason == "recorded_before" and question.suggestion:
         return [answer("same", "dismiss"), answer("another", "record"), choose("other")]
     if reason == "recorded_before":
@@ -113,11 +122,15 @@ def _transfer_answers(visitor: Visitor, question: PaymentQuestion) -> list[Link]
 
 
 def failed_refunds(payment: PaymentShown) -> list[RefundOut]:
+    """Return the failed refunds whose money is still owed, or whose failure is still unresolved."""
     return [refund for refund in payment.refunds if refund.owed or refund.unsettled]
 
 
 def owed_refunds(payment: PaymentShown) -> list[RefundOut]:
-    """Return the failed refunds that must be paid another way; none while the payment is contested."""
+    """Return the failed refunds that must be paid another way.
+
+    There are none while the payment is contested, since the payer's bank has taken the money or may take it.
+    """
     return [] if payment.is_contested else [refund for refund in payment.refunds if refund.owed]
 
 
@@ -131,6 +144,7 @@ def online_question(visitor: Visitor, event: EventOut, payment: PaymentShown, na
     """Build the question for an online payment that is disputed or whose refund failed."""
     words = visitor.text["payments"]
     failed = failed_refunds(payment)
+    # The amount at stake is what the bank took back or may take back, or else the failed refunds.
     amount_minor = (
         payment.withdrawn_minor or payment.amount_minor
         if payment.is_contested
@@ -143,6 +157,7 @@ def online_question(visitor: Visitor, event: EventOut, payment: PaymentShown, na
         sentences.append(
             words["refund_failed_because" if reason else "refund_failed"].format(amount=amount, why=reason)
         )
+        # If the ticket has changed hands, the refund belongs to the person who paid.
         if original_payer := refund.owed_to:
             owed_to = visitor.text["online_payment"]["owed_to" if original_payer.email else "owed_to_unknown"]
             sentences.append(owed_to.format(name=original_payer.name, email=original_payer.email))
@@ -155,9 +170,9 @@ def online_question(visitor: Visitor, event: EventOut, payment: PaymentShown, na
     if owed_refunds(payment):
         answers.insert(0, Link(words["returned_otherwise"], "", dialog=True, action="returned"))
     return Question(
-        payment.id,
-        visitor.fmt.money(amount_minor, payment.currency),
-        name or words["erased_person"],
+        payment=payment.id,
+        amount=visitor.fmt.money(amount_minor, payment.currency),
+        payer=name or words["erased_person"],
         explanation=" ".join(sentences),
         answers=answers,
         payer_href=href,

@@ -1,7 +1,7 @@
-"""The organization's settings page, and the dialogs for its languages and its branding (name, logo and
-colour).
+"""The organization's settings page, and the dialogs for its languages and branding (name, logo, colour).
 
 The branding dialog edits the organization's defaults or, if the URL names an event, that event's overrides.
+An empty value is inherited: by an event from the organization, and by the organization from the defaults.
 """
 
 from __future__ import annotations
@@ -63,10 +63,12 @@ class BrandingPages:
     @console_page("POST", "/branding", "saveBranding", Scope.WRITE)
     @console_page("POST", "/events/{event}/branding", "saveEventBranding", Scope.WRITE)
     async def save(self, visitor: Visitor) -> HttpResponse:
+        """Save the branding. The form is read as a file upload, because it may contain a logo."""
         path = _api_path(visitor)
         try:
-            upload = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
+            form = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
         except Problem as problem:
+            # Only validation errors can be shown at the logo's input.
             if not problem.errors:
                 raise
             return await self._dialog(
@@ -76,24 +78,25 @@ class BrandingPages:
                 attach_errors_to_field(problem, "logo"),
             )
         saved = await visitor.api.read(BrandingOut, path)
-        inherited = await self._inherited_colour(visitor)
+        inherited_colour = await self._inherited_colour(visitor)
         try:
             # Keep changes that somebody else saved while the form was open.
-            merged = merge_edits(upload.fields, _fields(saved, inherited))
+            merged = merge_edits(form.fields, _fields(saved, inherited_colour))
             changes = {
                 name: branding_text(name, merged[name]) for name in ("name", "contact", *_SELLER_FIELDS)
             }
             colour = merged["colour"].lower()
-            changes["colour"] = "" if colour == inherited else colour
-            if upload.content:
-                changes["logo"] = await upload_image(visitor, upload.content, "logo")
-            elif upload.fields.get("remove"):
+            # The input always submits a colour. Storing the inherited one would stop the inheritance.
+            changes["colour"] = "" if colour == inherited_colour else colour
+            if form.content:
+                changes["logo"] = await upload_image(visitor, form.content, "logo")
+            elif form.fields.get("remove"):
                 changes["logo"] = ""
             await save_branding(visitor, saved, changes, path)
         except EditConflict as problem:
             return await self._dialog(visitor, saved, problem.merge.fields, problem)
         except Problem as problem:
-            return await self._dialog(visitor, saved, upload.fields, problem)
+            return await self._dialog(visitor, saved, form.fields, problem)
         return visitor.redirect(_back(visitor), "saved")
 
     @console_page("GET", "/branding/languages", "languages", Scope.WRITE)
@@ -115,9 +118,7 @@ class BrandingPages:
         return visitor.redirect(ORGANIZATION_SETTINGS_PAGE, "saved")
 
     async def _inherited_colour(self, visitor: Visitor) -> str:
-        """Return the fallback colour: the organization's colour for an event, otherwise the default
-        colour.
-        """
+        """Return the organization's colour for an event, and the default colour for the organization."""
         if "event" not in visitor.request.params:
             return _DEFAULT_COLOUR
         return (await self.console.brandings.find(visitor.member.organizer)).colour or _DEFAULT_COLOUR
@@ -141,6 +142,7 @@ class BrandingPages:
             },
             has_logo=bool(saved.logo),
             overrides=overrides,
+            # Hashes of the stored values, by which `merge_edits` later tells who changed which field.
             seen=field_hashes(fields),
         )
 
@@ -169,10 +171,10 @@ def _fields(branding: BrandingOut, inherited_colour: str) -> Fields:
 
 
 def _api_path(visitor: Visitor) -> str:
-    event = visitor.request.params.get("event")
-    return f"/v1/events/{event}/branding" if event else "/v1/branding"
+    event_id = visitor.request.params.get("event")
+    return f"/v1/events/{event_id}/branding" if event_id else "/v1/branding"
 
 
 def _back(visitor: Visitor) -> str:
-    event = visitor.request.params.get("event")
-    return f"/console/events/{event}/settings" if event else ORGANIZATION_SETTINGS_PAGE
+    event_id = visitor.request.params.get("event")
+    return f"/console/events/{event_id}/settings" if event_id else ORGANIZATION_SETTINGS_PAGE

@@ -1,4 +1,8 @@
-"""Pages for editing an organizer's custom mail templates."""
+"""Pages on which an organizer replaces the default text of an automatic mail with a custom template.
+
+There is at most one template per `kind` of mail, such as the confirmation, and `locale`. It has a subject, a
+plain text and optional HTML. Deleting the template restores the default text.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ from veltrix.web.requests import HttpResponse
 
 _PARTS: Final = ("subject", "text", "html")
 _CONDITION: Final = re.compile(r"has_|single$|may_confirm$|priced$|by_(transfer|online)$|.*status$")
-"""Matches template variables that are used only in conditions."""
+"""Matches the variables that are meant for conditions. The editor omits them from its placeholders."""
 _MAIL_POLICY: Final = (
     b"default-src 'none'; style-src 'unsafe-inline'; img-src 'self' data:; base-uri 'none'; "
     b"form-action 'none'; frame-ancestors 'none'; sandbox"
@@ -89,6 +93,7 @@ class MailTextPages:
                 return visitor.redirect("/console/templates", "deleted")
             if action == "save":
                 saved = await self._saved(visitor)
+                # Keep changes that somebody else saved while the form was open.
                 merged = merge_edits(fields, _fields(saved))
                 version = saved.version if saved else 0
                 await visitor.api.put(path, {"subject": "", "text": ""} | _body(merged), version=version)
@@ -136,6 +141,7 @@ class MailTextPages:
             # The test mail's recipient is `to` in the API, but `email` in the form.
             faults={pointer.strip("/").replace("to", "email"): text for pointer, text in faults.items()},
             saved=saved,
+            # Previews and tests keep the original hashes, or else edits made meanwhile would go unnoticed.
             seen=fields.get("seen")
             if fields.get("action") in ("preview", "test")
             else field_hashes(saved_fields),
@@ -160,4 +166,5 @@ def _body(fields: Fields) -> dict[str, str]:
     parts = {name: fields.get(name, "").replace("\r\n", "\n") for name in _PARTS}
     if not any(text.strip() for text in parts.values()):
         return {}
+    # Only the HTML is optional, so it is the only part that is omitted when blank.
     return {name: text for name, text in parts.items() if text.strip() or name != "html"}

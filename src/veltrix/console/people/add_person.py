@@ -1,7 +1,7 @@
-"""The dialog in which an organizer registers a guest manually.
+"""The dialog in which an organizer registers a guest manually, such as a speaker or a caller.
 
-The `arrangement` says how a priced ticket is settled: free of charge, already paid, or to be paid later. In
-forms and the API, `seats` are tickets, `category` is a ticket type, and `spot` is a reserved seat.
+The form becomes an API request for an order with one ticket and its add-ons. If these have a price, the
+organizer chooses an `arrangement`: free of charge, already paid, or to be paid later.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ from veltrix.web.requests import HttpResponse
 
 _ADDON_FIELD_PREFIX = "addon."
 _PAID = "paid"
+"""The form's option "already paid". The API takes it as the flag `paid`, not as an `Arrangement`."""
 _ARRANGEMENTS = (Arrangement.FREE.value, _PAID, Arrangement.PAY_LATER.value)
 
 
@@ -57,23 +58,24 @@ class AddPersonPages:
         addons = [
             name.removeprefix(_ADDON_FIELD_PREFIX) for name in fields if name.startswith(_ADDON_FIELD_PREFIX)
         ]
-        slot, slot_addons = _slot_request(event, fields.get("slot", ""), type_key)
+        slot_fields, slot_addons = _slot_request(event, fields.get("slot", ""), type_key)
         order_answers, ticket_answers = (
-            parse_section_answers(part, fields, [type_key, *addons, *slot_addons])
-            for part in blank_sections(event)
+            parse_section_answers(section, fields, [type_key, *addons, *slot_addons])
+            for section in blank_sections(event)
         )
+        # A ticket type that admits nobody is a donation, which has no attendee to answer questions.
         is_donation = any(
             ticket_type.key == type_key and not ticket_type.admits for ticket_type in event.categories
         )
         ticket_body: dict[str, object] = {
             "category": type_key,
             "answers": {} if is_donation else ticket_answers,
-            **slot,
+            **slot_fields,
         }
         ticket_body |= {"addons": addons} if addons else {}
         body: dict[str, object] = {
             "contact": {"name": fields.get("name", ""), "email": fields.get("email", "")},
-            "seats": [ticket_body],
+            "seats": [ticket_body],  # the order's tickets
             "answers": order_answers,
         }
         if event.status == "closed":
@@ -81,13 +83,12 @@ class AddPersonPages:
         # The checkbox for the confirmation mail is submitted as "" if it is not ticked.
         if fields.get("mail") == "" or not fields.get("email"):
             body["mail"] = False
-        # Arrangements require a version of the business rules that has the money journal.
+        # Events that still run on an older version of the business rules do not support arrangements.
         if await self.console.supports_journal(event.id):
             if _has_price(event, {type_key, *addons, *slot_addons}):
                 arrangement = fields.get("arrangement", Arrangement.PAY_LATER)
                 body |= {"paid": True} if arrangement == _PAID else {"arrangement": arrangement}
-                # A paid ticket costs the price that the organizer typed, or else the price that the form
-                # showed.
+                # The price that the organizer typed overrides the price that the form showed.
                 if arrangement == _PAID and fields.get("price", "").strip():
                     currency = event.categories[0].price.currency
                     ticket_body["price_minor"] = price_of(fields | {"currency": currency}, "price")[
@@ -111,18 +112,24 @@ class AddPersonPages:
         faults = visitor.faults(problem)
         event = await read_event(visitor)
         may_arrange = _has_price(event) and await self.console.supports_journal(event.id)
-        seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
-        rows = await read_slot_rows(visitor, event)
-        names = slot_names(visitor, event, rows)
+        availability = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
+        slot_rows = await read_slot_rows(visitor, event)
+        slot_labels = slot_names(visitor, event, slot_rows)
         return visitor.page(
             "add_person.html",
             problem,
             event=event,
-            is_full=not any(pool.free for pool in seats.pools),
+            is_full=not any(pool.free for pool in availability.pools),
             prices=await offered_prices(visitor, self._queries),
             parts=blank_sections(event),
-            slots=[(slot.key, names[slot.key]) for row in rows.values() for slot in row.slots if slot.free],
-            timed={key for row in rows.values() for key in row.settings.categories},
+            slots=[
+                (slot.key, slot_labels[slot.key])
+                for row in slot_rows.values()
+                for slot in row.slots
+                if slot.free
+            ],
+            # The ticket types and add-ons that are booked with a time slot.
+            timed={key for row in slot_rows.values() for key in row.settings.categories},
             spots=await free_seat_options(visitor, event),
             areas=area_names(event, visitor.text["seating"]["areas"]),
             countries=country_names(visitor.language),
@@ -134,18 +141,22 @@ class AddPersonPages:
 
 
 def _slot_request(event: EventOut, slot: str, type_key: str) -> tuple[dict[str, object], list[str]]:
-    """Return the ticket fields that book this slot, and the add-on that the slot requires, if any."""
+    """Return the ticket fields that book a time slot, and the keys of the add-ons that this requires.
+
+    A slot is either booked with the ticket type itself, like a museum's entry time, or sold as an add-on,
+    like a guided tour. `item.slots.categories` names the ticket types, or the one add-on, that book it.
+    """
     for item in event.programme:
         if item.slots and item.slots.key == row_key_of(slot) and type_key not in item.slots.categories:
-            addon = item.slots.categories[0]
-            return {"timed_addons": [{"category": addon, "slot": slot}]}, [addon]
+            addon_key = item.slots.categories[0]
+            return {"timed_addons": [{"category": addon_key, "slot": slot}]}, [addon_key]
     return {"slot": slot} if slot else {}, []
 
 
 async def _seat_request(visitor: Visitor, event: EventOut, seat: str, type_key: str) -> dict[str, object]:
-    """Return the ticket fields that request this seat.
+    """Return the ticket fields that request this reserved seat (`spot` in the API).
 
-    Raises `Problem` if it is unavailable, since the API would choose another.
+    Raises `Problem` if the seat is unavailable, since the API would choose another.
     """
     if not seat:
         return {}
@@ -157,6 +168,7 @@ async def _seat_request(visitor: Visitor, event: EventOut, seat: str, type_key: 
 
 
 def _field_of(pointer: str) -> str:
+    """Return the form field that shows the API's error for this JSON pointer."""
     if pointer == "/spot":
         return "spot"
     return "price" if pointer.endswith("/price_minor") else pointer.removeprefix("/contact/")

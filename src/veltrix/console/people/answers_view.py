@@ -1,6 +1,7 @@
-"""Helpers for the order page: form answers, multi-visit passes, and the effects of erasing personal data.
+"""Helpers for the console's order page: form answers, multi-visit passes, and erasure of personal data.
 
-In the API, `seats` are tickets, and `card` is a pass.
+The registration form asks some questions once per order, such as the company, and others once per ticket,
+such as the meal. The API lists an order's tickets as `seats`.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ _PLAIN_AMOUNT: Final = re.compile(r"\d+(?:[.,]\d\d?)?")
 
 
 def sort_with_extras(tickets: Sequence[SeatOut]) -> list[SeatOut]:
-    """The tickets of an order, each followed by its extras."""
+    """Sort tickets so that each is followed by its add-ons, whose `addon_to` is that ticket's number."""
     positions = {ticket.number: position for position, ticket in enumerate(tickets)}
     return sorted(
         tickets, key=lambda ticket: (positions[ticket.addon_to or ticket.number], bool(ticket.addon_to))
@@ -47,15 +48,20 @@ def sort_with_extras(tickets: Sequence[SeatOut]) -> list[SeatOut]:
 
 
 def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str) -> str:
-    """Format an imported amount: the sum in the event's currency if it is numeric, else the original text."""
+    """Format what an imported attendee list says was paid.
+
+    "12 + 8" becomes 20 in the event's currency. Text that is not numeric, such as "voucher", stays as it is.
+    """
     currency = event.categories[0].price.currency
     parts = imported_text.split(" + ")  # the import joins the amounts of an order's rows, as in "12 + 8"
-    amounts = [
+    parse_results = [
         parse_amount(part, currency, visitor.language) for part in parts if _PLAIN_AMOUNT.fullmatch(part)
     ]
-    minors = [minor for minor in amounts if isinstance(minor, int)]
+    amounts_minor = [minor for minor in parse_results if isinstance(minor, int)]
     return (
-        visitor.fmt.money(sum(minors), currency, column=True) if len(minors) == len(parts) else imported_text
+        visitor.fmt.money(sum(amounts_minor), currency, column=True)
+        if len(amounts_minor) == len(parts)
+        else imported_text
     )
 
 
@@ -85,9 +91,10 @@ def answers_of(
         answers[ticket.number] = _format_answers(
             visitor, event, ticket.answers or {}, consents, position, f"{file_url_prefix}{ticket.number}"
         )
-    questions = {question.key: text_of(question.label, visitor) for question in event.form.questions}
+    question_labels = {question.key: text_of(question.label, visitor) for question in event.form.questions}
+    # Only the detailed `RegistrationView` says which answers are missing.
     for missing in order.missing_answers or () if isinstance(order, RegistrationView) else ():
-        label = questions.get(missing.question, missing.question)
+        label = question_labels.get(missing.question, missing.question)
         answers[missing.seat or 0].append((label, visitor.text["person"]["answer_missing"]))
     return answers
 
@@ -107,27 +114,32 @@ def _format_answers(
     """
     questions = {question.key: question for question in event.form.questions}
     words = visitor.text["people"]
-    lines = []
+    pairs = []
     for key, answer in answers.items():
         question = questions.get(key)
+        # An answer may refer to a question or a choice that the organizer has since removed.
         choices = question.former_choices | question.choices if question else {}
+        # Each value is shown as yes or no, a choice's label, an uploaded file's name, or the text as typed.
         texts = [
-            words[str(part).lower()]
-            if isinstance(part, bool)
-            else text_of(choices[str(part)], visitor)
-            if part in choices
-            else file_name(part) or str(part)
-            for part in (answer if isinstance(answer, list) else [answer])
+            words[str(value).lower()]
+            if isinstance(value, bool)
+            else text_of(choices[str(value)], visitor)
+            if value in choices
+            else file_name(value) or str(value)
+            for value in (answer if isinstance(answer, list) else [answer])
         ]
         consent = consents.get(f"{key}.{position}" if position else key)
         if question and question.kind is QuestionKind.PERMISSION and consent:
-            at = consent.withdrawn_at or consent.time
-            texts += visitor.fmt.day(at, event.time_zone), visitor.fmt.time(at, event.time_zone)
+            changed_at = consent.withdrawn_at or consent.time
+            texts += (
+                visitor.fmt.day(changed_at, event.time_zone),
+                visitor.fmt.time(changed_at, event.time_zone),
+            )
         text = ", ".join(texts)
         if question and question.kind is QuestionKind.FILE and file_name(answer):
             text = Markup('<a href="{}&amp;question={}" download>{}</a>').format(file_url, key, text)
-        lines.append((text_of(question.label, visitor) if question else key, text))
-    return lines
+        pairs.append((text_of(question.label, visitor) if question else key, text))
+    return pairs
 
 
 def unsent_refund_minor(payment: BalanceOut) -> int:
@@ -141,16 +153,21 @@ async def erasure_preview(visitor: Visitor, event: EventOut, email: str) -> tupl
     The first is the amount of the refunds that the person is still owed. The second describes the erasure's
     further effects, such as on other events.
     """
-    due = await visitor.api.read(RefundsDue, f"/v1/events/{event.id}/refunds-due", email=email)
-    sums: dict[str, int] = {}
-    for refund in due.items:
-        sums[refund.currency] = sums.get(refund.currency, 0) + refund.amount_minor
-    counts = {"erase_others": len(due.other_events or ()), "erase_inaccessible": due.inaccessible_events}
+    refunds = await visitor.api.read(RefundsDue, f"/v1/events/{event.id}/refunds-due", email=email)
+    minor_by_currency: dict[str, int] = {}
+    for refund in refunds.items:
+        minor_by_currency[refund.currency] = minor_by_currency.get(refund.currency, 0) + refund.amount_minor
+    counts = {
+        "erase_others": len(refunds.other_events or ()),
+        "erase_inaccessible": refunds.inaccessible_events,
+    }
     texts = visitor.text["person"]
     notes = [texts[name].format(count=count) for name, count in counts.items() if count]
     if event.draw and event.status in ("open", "closed"):
         notes.append(texts["erase_entries"])
-    return ", ".join(visitor.fmt.money(minor, currency) for currency, minor in sums.items()), " ".join(notes)
+    return ", ".join(
+        visitor.fmt.money(minor, currency) for currency, minor in minor_by_currency.items()
+    ), " ".join(notes)
 
 
 def describe_retained_invoices(visitor: Visitor, invoices: Sequence[InvoiceOut]) -> list[str]:
@@ -168,13 +185,17 @@ def describe_retained_invoices(visitor: Visitor, invoices: Sequence[InvoiceOut])
 
 
 def last_valid_day(event: EventOut, visit_pass: CardLeft) -> date:
+    """Return the last day on which a multi-visit pass is valid, in the event's time zone."""
     # `valid_until` is exclusive, so midnight belongs to the previous day.
     ends = datetime.fromisoformat(visit_pass.valid_until) - timedelta(seconds=1)
     return ends.astimezone(ZoneInfo(event.time_zone)).date()
 
 
 def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict[str, Any]:
-    """Build the request that sets a pass's number of visits and last valid day."""
+    """Build the request that sets a multi-visit pass's number of visits and last valid day.
+
+    A ticket type is a pass if it has a `card`.
+    """
     purchased_visits = sum(
         ticket_type.card.visits
         for ticket in order.seats
@@ -183,6 +204,6 @@ def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict
     )
     visits = parse_count(fields.get("visits", ""))
     until = fields.get("until", "")
-    # The API takes the difference from the number of visits bought.
+    # The API takes the difference from the visits bought: 12 visits on a pass for 10 are `more=2`.
     body: dict[str, Any] = {"more": visits - purchased_visits if isinstance(visits, int) else visits}
     return body | {"valid_until": typed_instant(until, event.time_zone, end_of_day=True)}

@@ -1,7 +1,11 @@
 """The form in which an organizer corrects the names and answers of a registration and its tickets.
 
-The registration's fields are `name`, `email` and `answer.KEY`. A ticket's fields are prefixed with its
-number, as in `3.name` and `3.answer.KEY`. The API calls a ticket a `seat`.
+The form has a section for the registration, with the fields `name`, `email` and `answer.KEY`, and one for
+each ticket (`seat` in the API). A ticket's fields are prefixed with its number, as in `3.name`. Saving
+compares the fields with the current values, and sends only the differences.
+
+A multiple-choice question has a checkbox `answer.KEY.CHOICE` per choice. Its empty field `answer.KEY` shows
+that the question was on the form, even if nothing is ticked.
 """
 
 from __future__ import annotations
@@ -33,6 +37,7 @@ class FormSection:
     current_answers: Mapping[str, Any]
     """The current answers, by question key."""
     name: str
+    """The current name of the registration's contact, or of the ticket's attendee."""
     seat: SeatOut | None = None
     """The ticket; None in the registration's section."""
     email: str = ""
@@ -47,10 +52,20 @@ def editable_sections(event: EventOut, view: RegistrationView) -> list[FormSecti
     contact = view.contact or ContactOut("", "", "")
     answers = view.answers
     questions = _with_former_choices(by_scope["registration"], answers)
-    sections = [FormSection("", "", questions, answers, contact.name, email=contact.email)]
+    sections = [
+        FormSection(
+            prefix="",
+            pointer="",
+            questions=questions,
+            current_answers=answers,
+            name=contact.name,
+            email=contact.email,
+        )
+    ]
     for ticket in view.registration.seats:
         attendee = ticket.attendee or AttendeeOut("", None)
         if ticket.status != "cancelled" and not (ticket.addon_to or ticket.donation) and not attendee.email:
+            # The request lists only the editable tickets, and the first section is not a ticket.
             pointer = f"/seats/{len(sections) - 1}"
             prefix = f"{ticket.number}."
             ticket_answers = ticket.answers or {}
@@ -63,11 +78,21 @@ def editable_sections(event: EventOut, view: RegistrationView) -> list[FormSecti
             questions = _with_former_choices(
                 [question for question in by_scope["seat"] if _is_asked(question, type_keys)], ticket_answers
             )
-            sections.append(FormSection(prefix, pointer, questions, ticket_answers, attendee.name, ticket))
+            sections.append(
+                FormSection(
+                    prefix=prefix,
+                    pointer=pointer,
+                    questions=questions,
+                    current_answers=ticket_answers,
+                    name=attendee.name,
+                    seat=ticket,
+                )
+            )
     return sections
 
 
 def _is_asked(question: QuestionOut, type_keys: Collection[str]) -> bool:
+    """Whether a question applies to any of these ticket types. Without `categories`, it applies to all."""
     return not question.categories or not set(question.categories).isdisjoint(type_keys)
 
 
@@ -89,8 +114,8 @@ def blank_sections(event: EventOut) -> list[FormSection]:
         if question.kind is not QuestionKind.FILE:
             by_scope[question.scope].append(question)
     return [
-        FormSection("", "", by_scope["registration"], {}, ""),
-        FormSection("1.", "/seats/0", by_scope["seat"], {}, ""),
+        FormSection(prefix="", pointer="", questions=by_scope["registration"], current_answers={}, name=""),
+        FormSection(prefix="1.", pointer="/seats/0", questions=by_scope["seat"], current_answers={}, name=""),
     ]
 
 
@@ -139,23 +164,28 @@ def build_edit_patch(sections: Sequence[FormSection], fields: Fields) -> dict[st
     """Return the request body for the changed fields; empty if nothing changed."""
     before = current_field_values(sections)
     fields = {name: text.replace("\r\n", "\n").strip() for name, text in fields.items()}
-    bodies = [_section_changes(section, before, fields) for section in sections]
-    if not any(bodies):
+    section_changes = [_section_changes(section, before, fields) for section in sections]
+    if not any(section_changes):
         return {}
-    contact, *tickets = bodies
-    patch: dict[str, Any] = {"answers": contact.get("answers", {})}
-    if changed := {name: contact[name] for name in ("name", "email") if name in contact}:
-        patch["contact"] = changed
+    registration_changes, *ticket_changes = section_changes
+    patch: dict[str, Any] = {"answers": registration_changes.get("answers", {})}
+    if contact_changes := {
+        name: registration_changes[name] for name in ("name", "email") if name in registration_changes
+    }:
+        patch["contact"] = contact_changes
+    # Unchanged tickets are listed too, so that the positions in error messages match `section.pointer`.
+    # Clearing a name removes the ticket's attendee.
     patch["seats"] = [
-        {"number": section.seat.number, "answers": body.get("answers", {})}
-        | ({"attendee": {"name": body["name"]} if body["name"] else None} if "name" in body else {})
-        for section, body in zip(sections[1:], tickets, strict=True)
+        {"number": section.seat.number, "answers": changes.get("answers", {})}
+        | ({"attendee": {"name": changes["name"]} if changes["name"] else None} if "name" in changes else {})
+        for section, changes in zip(sections[1:], ticket_changes, strict=True)
         if section.seat is not None
     ]
     return patch
 
 
 def _section_changes(section: FormSection, before: Fields, fields: Fields) -> dict[str, Any]:
+    """Return the section's changed name, e-mail address and answers. Absent fields count as unchanged."""
     changed: dict[str, Any] = {}
     name = fields.get(f"{section.prefix}name", section.name)
     if name != section.name:
@@ -164,9 +194,9 @@ def _section_changes(section: FormSection, before: Fields, fields: Fields) -> di
         changed["email"] = fields["email"]
     for question in section.questions:
         field = f"{section.prefix}answer.{question.key}"
-        names = [field, *(f"{field}.{choice}" for choice in question.choices)]
+        input_names = [field, *(f"{field}.{choice}" for choice in question.choices)]
         if field in fields and any(
-            fields.get(input_name, "") != before.get(input_name, "") for input_name in names
+            fields.get(input_name, "") != before.get(input_name, "") for input_name in input_names
         ):
             changed.setdefault("answers", {})[question.key] = _answer(question, field, fields)
     return changed

@@ -1,4 +1,8 @@
-"""Console pages that invite people to an event by mail and list their replies."""
+"""Console pages that invite people to an event by mail and list their replies.
+
+The organizer pastes addresses or ticks earlier events whose attendees to invite, checks a preview, and
+confirms. Each invitation's `answer` is then "yes", "no" or, until the invitee replies, "none".
+"""
 
 from __future__ import annotations
 
@@ -24,21 +28,25 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
 _EARLIER_EVENT_PREFIX: Final = "earlier."
+"""Followed by an event's id, this names the checkbox that invites that event's attendees."""
 _FORM_MAX_BYTES: Final = len("%40") * limits.INVITATION_LIST_MAX_BYTES
 """The size limit of the form. Percent-encoding can triple the size of the address list."""
 _NEWEST_SHOWN: Final = 5
 _CONTROL_FIELDS: Final = ("csrf", "lang", "sure")
+"""The fields that the preview page does not copy into its confirmation form."""
 _TONES: Final = {InvitationAnswer.YES: "good", InvitationAnswer.NO: "plain", InvitationAnswer.NONE: "warn"}
 
 
 @dataclass(frozen=True, slots=True)
 class InvitationsView:
-    """A page of invitations with overall counts. `waitlisted` holds registration ids."""
+    """A page of invitations, with the counts of all the event's invitations."""
 
     page: InvitationPage
     may_remind: bool
     waitlisted: set[str]
+    """The ids of the invitees' registrations that are on the waitlist."""
     forecast: str
+    """A sentence about when the queued mails will have been sent; empty if there is nothing to report."""
 
     @property
     def counts(self) -> InvitationCounts:
@@ -57,19 +65,27 @@ class InvitationsView:
 async def read_invitations(
     visitor: Visitor, event: EventOut, limit: int = _NEWEST_SHOWN, **query: str
 ) -> InvitationsView:
+    """Read a page of invitations. Invitees without a name get the name with which they registered."""
     page = await visitor.api.read(InvitationPage, f"/v1/events/{event.id}/invitations", limit=limit, **query)
     has_unanswered = page.counts.to_remind > 0 and event.status == "open"
-    orders = await registrations_by_id(
+    registrations = await registrations_by_id(
         visitor, event.id, [invitation.registration for invitation in page.items if invitation.registration]
     )
-    contacts = (order.contact for order in orders.values() if order.contact)
-    names = {contact.email.casefold(): contact.name for contact in contacts}
+    contacts = (registration.contact for registration in registrations.values() if registration.contact)
+    name_by_email = {contact.email.casefold(): contact.name for contact in contacts}
     for invitation in page.items:
-        invitation.name = invitation.name or names.get(invitation.email.casefold(), "")
-    waitlisted = {key for key, order in orders.items() if order.status == "waitlisted"}
+        invitation.name = invitation.name or name_by_email.get(invitation.email.casefold(), "")
+    waitlisted = {
+        registration_id
+        for registration_id, registration in registrations.items()
+        if registration.status == "waitlisted"
+    }
     forecast = await mail_forecast(visitor, event.time_zone) if page.deliveries["waiting"] else ""
     return InvitationsView(
-        page, has_unanswered and not forecast and visitor.api.may(Scope.WRITE), waitlisted, forecast
+        page=page,
+        may_remind=has_unanswered and not forecast and visitor.api.may(Scope.WRITE),
+        waitlisted=waitlisted,
+        forecast=forecast,
     )
 
 
@@ -114,23 +130,28 @@ class InvitationPages:
             return await visitor.api.send("GET", f"/v1/events/{event.id}/invitation-export")
         selection = {name: query[name] for name in ("answer", "delivery", "q") if query.get(name)}
         cursor = query.get("cursor", "")
-        invited = await read_invitations(visitor, event, limits.PAGE_DEFAULT_ROWS, cursor=cursor, **selection)
+        invitations = await read_invitations(
+            visitor, event, limits.PAGE_DEFAULT_ROWS, cursor=cursor, **selection
+        )
         words = visitor.text["invitations"]
-        count = visitor.fmt.count
+        format_count = visitor.fmt.count
         answer_filter = selection.get("answer", "")
-        filters = [Link(f"{words['all']} {count(invited.total)}", "?", current=selection.keys() <= {"q"})] + [
+        # "All" is highlighted if there is no filter other than the search text `q`.
+        filters = [
+            Link(f"{words['all']} {format_count(invitations.total)}", "?", current=selection.keys() <= {"q"})
+        ] + [
             Link(
-                f"{label} {count(getattr(invited.counts, answer))}",
+                f"{label} {format_count(getattr(invitations.counts, answer))}",
                 f"?answer={answer}",
                 current=answer == answer_filter,
             )
             for answer, label in words["answers"].items()
         ]
-        next_cursor = invited.page.next_cursor
+        next_cursor = invitations.page.next_cursor
         return visitor.page(
             "invitations.html",
             event=event,
-            invited=invited,
+            invited=invitations,
             selection=selection,
             filters=filters,
             next_page=next_cursor and f"?{urlencode(selection | {'cursor': next_cursor})}",
@@ -138,9 +159,7 @@ class InvitationPages:
 
     @console_form("/events/{event}/invitations", "changeInvitations", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Revoke an invitation, erase an invitee's personal data, or remind the invitees who have not
-        replied.
-        """
+        """Revoke an invitation, erase an invitee's data or, by default, remind those who have not replied."""
         event = await read_event(visitor)
         base = f"/v1/events/{event.id}"
         page_path = f"/console/events/{event.id}/invitations"
@@ -153,26 +172,31 @@ class InvitationPages:
             return visitor.redirect(page_path, "invitation_revoked")
         if email := fields.get("erase"):
             if not has_confirmed(fields):
-                money, note = await erasure_preview(visitor, event, email)
-                question = "erase_owed" if money else "erase_person"
+                refund_owed, note = await erasure_preview(visitor, event, email)
+                confirmation_name = "erase_owed" if refund_owed else "erase_person"
                 submitted = fields | {"key": visitor.new_key()}
                 return ask_confirmation(
                     visitor,
                     event,
                     submitted,
-                    question,
+                    confirmation_name,
                     people=0,
                     who=fields.get("who", ""),
-                    money=money,
+                    money=refund_owed,
                     note=note,
                 )
             await visitor.api.post(f"{base}/erasures", {"email": email}, key=fields.get("key", ""))
             return visitor.redirect(page_path, "erased")
         if not has_confirmed(fields):
-            people = (await read_invitations(visitor, event, limit=1)).counts.to_remind
-            note = await mail_forecast(visitor, event.time_zone, people)
+            recipient_count = (await read_invitations(visitor, event, limit=1)).counts.to_remind
+            note = await mail_forecast(visitor, event.time_zone, recipient_count)
             return ask_confirmation(
-                visitor, event, fields | {"key": visitor.new_key()}, "remind_invited", people, note=note
+                visitor,
+                event,
+                fields | {"key": visitor.new_key()},
+                "remind_invited",
+                recipient_count,
+                note=note,
             )
         await visitor.api.post(f"{base}/invitation-reminders", key=fields.get("key", ""))
         return visitor.redirect(page_path, "invited_reminded")
@@ -205,7 +229,7 @@ async def _form(
         problem,
         event=event,
         earlier=past_events,
-        companions_most=max_tickets - 1,
+        companions_most=max_tickets - 1,  # one ticket is the invitee's own
         message_most=limits.INVITATION_MESSAGE_MAX_CHARS,
         locales=[
             (tag, name)

@@ -1,8 +1,10 @@
 """View models for the payments, refunds and invoices on an order's page.
 
-`payment` is the order's balance, `payment.money` lists the individual payments, and `order.online` has the
-provider's details of online payments. A previous holder is somebody who transferred the ticket to another
-person. Amounts named `*_minor` are in minor currency units.
+The balance is shown as lines. If a buyer paid 100 for two tickets and cancelled one, they read: total 50,
+paid 100, undecided 50. The organizer then keeps the 50 as a fee or grants a refund, which moves through the
+lines "refund" (owed), "sending" (with the bank or provider) and "refunded".
+
+Amounts named `*_minor` are in minor currency units.
 """
 
 from __future__ import annotations
@@ -38,22 +40,26 @@ class MoneyLine:
 
 @dataclass(frozen=True, slots=True)
 class MoneyView:
-    """An order's balance. `remarks` describe online refunds; `problems` are failed refunds and disputes."""
+    """An order's balance, and the actions that change it."""
 
     lines: Sequence[MoneyLine]
     destinations: Sequence[RefundDestinationOut]
+    """The bank accounts to which the refund will go."""
     remarks: Sequence[str]
+    """Descriptions of online refunds and disputes that need no attention."""
     problems: Sequence[str]
+    """Descriptions of failed refunds and contested payments."""
     menu: Sequence[Action]
 
 
 @dataclass(frozen=True, slots=True)
 class DocumentRow:
-    """An invoice or receipt. `can_reissue` is true for the latest document of a previous holder."""
+    """An invoice or receipt."""
 
     document: InvoiceOut
     badge: Badge | None
     can_reissue: bool
+    """Whether this is the latest document of another buyer, such as one who has passed the ticket on."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,33 +73,41 @@ class DocumentsView:
     """The action that issues a new document, if that is possible."""
 
 
-async def money_view(visitor: Visitor, order: Order, payment: BalanceOut) -> MoneyView:
+async def money_view(visitor: Visitor, order: Order, balance: BalanceOut) -> MoneyView:
     destinations = []
-    if payment.refund_minor:
+    if balance.refund_minor:
         accounts = await visitor.api.read(RefundAccountOut, f"{api_path(visitor)}/refund-account")
-        destinations = [part for part in accounts.refunds if part.account or order.view.contact]
-    reversals = await reversal_amounts(visitor, payment, order.booking)
+        destinations = [
+            destination for destination in accounts.refunds if destination.account or order.view.contact
+        ]
+    reversals = await reversal_amounts(visitor, balance, order.booking)
     remarks, problems = list[str](), list[str]()
-    for online in order.online:
-        for is_problem, text in _online_remarks(visitor, order, online):
+    for online_payment in order.online:
+        for is_problem, text in _online_remarks(visitor, order, online_payment):
             (problems if is_problem else remarks).append(text)
-    lines = _lines(visitor, order, payment)
-    menu = _menu(visitor, order, payment, reversals)
-    return MoneyView(list(lines), destinations, remarks, problems, list(menu))
+    lines = _lines(visitor, order, balance)
+    menu = _menu(visitor, order, balance, reversals)
+    return MoneyView(
+        lines=list(lines), destinations=destinations, remarks=remarks, problems=problems, menu=list(menu)
+    )
 
 
 def refundable_minor(order: Order, online: PaymentShown) -> int:
     """Return the amount of an online payment that can still be refunded."""
-    payment = order.payment
-    if payment is None or online.state != "paid":
+    balance = order.payment
+    if balance is None or online.state != "paid":
         return 0
-    net_paid_minor = sum(money.amount_minor for money in payment.money or () if money.reference == online.id)
-    pending_refund_minor = sum(
+    # `balance.money` lists the unrefunded part of each payment, with the provider payment's id as reference.
+    net_paid_minor = sum(
+        received.amount_minor for received in balance.money or () if received.reference == online.id
+    )
+    # These refunds wait for the organizer to top up the provider account, and must not be offered again.
+    queued_minor = sum(
         refund.amount_minor
         for refund in online.refunds
         if refund.awaits_balance and refund.registration == order.registration.id
     )
-    return net_paid_minor - min(pending_refund_minor, payment.sending_minor or 0)
+    return net_paid_minor - min(queued_minor, balance.sending_minor or 0)
 
 
 def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> DocumentsView:
@@ -101,7 +115,9 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
     documents = invoices.items
     # A cancellation document names the number of the invoice that it cancels in `about`.
     voided = {(document.about, document.total_minor) for document in documents if document.cancels}
-    latest = {document.order: document for document in documents}
+    # Each successive holder of a ticket is billed under a separate `order` id. `invoices.order` is the id for
+    # which a new document would be issued.
+    latest_by_buyer = {document.order: document for document in documents}
     rows = []
     for document in documents:
         badge = Badge(words["settled"], "good") if document.settled else None
@@ -109,9 +125,11 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
             badge = Badge(words["cancels"].format(number=document.about), "plain")
         elif (document.number, document.total_minor) in voided:
             badge = Badge(words["void"], "plain")
-        is_last_of_previous_holder = document.order != invoices.order and document is latest[document.order]
+        is_last_of_previous_holder = (
+            document.order != invoices.order and document is latest_by_buyer[document.order]
+        )
         rows.append(DocumentRow(document, badge, is_last_of_previous_holder and not document.cancels))
-    current = latest.get(invoices.order)
+    current = latest_by_buyer.get(invoices.order)
     issue_action = None
     # No document is issued for an erased contact, a free order, or an order in test mode (`practice`).
     if order.view.contact and invoices.total_minor and not order.registration.practice:
@@ -120,42 +138,43 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
     return DocumentsView(words, rows, current, issue_action)
 
 
-def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[MoneyLine]:
+def _lines(visitor: Visitor, order: Order, balance: BalanceOut) -> Iterator[MoneyLine]:
     words = visitor.text["person"]
 
     def line(name: str, minor: int, details: Sequence[str] = (), *, is_open: bool = False) -> MoneyLine:
         return MoneyLine(
-            words[name], visitor.fmt.money(minor, payment.currency, column=True), details, is_open
+            words[name], visitor.fmt.money(minor, balance.currency, column=True), details, is_open
         )
 
     if arranged := list(_arranged_lines(visitor, order)):
         yield from arranged
-        if not (payment.total_minor or payment.paid_minor or payment.returned_minor):
+        if not (balance.total_minor or balance.paid_minor or balance.returned_minor):
             return
-    fee = [words["fee"].format(amount=visitor.fmt.money(payment.fee_minor or 0, payment.currency))]
-    yield line("total", payment.total_minor, fee if payment.fee_minor else ())
-    refunded_minor = payment.returned_minor or 0
-    payments = payment.money or []
+    fee_note = [words["fee"].format(amount=visitor.fmt.money(balance.fee_minor or 0, balance.currency))]
+    yield line("total", balance.total_minor, fee_note if balance.fee_minor else ())
+    refunded_minor = balance.returned_minor or 0
+    payments = balance.money or []
     # Individual amounts are net of refunds, so after a refund they would not add up to the "paid" line.
     with_amounts = len(payments) > 1 and not refunded_minor
     details = [
-        (f"{visitor.fmt.money(money.amount_minor, payment.currency)} " if with_amounts else "")
-        + _describe_payment(visitor, order, money)
-        for money in payments
+        (f"{visitor.fmt.money(received.amount_minor, balance.currency)} " if with_amounts else "")
+        + _describe_payment(visitor, order, received)
+        for received in payments
     ]
-    yield line("paid", payment.paid_minor + refunded_minor + (payment.charged_back_minor or 0), details)
+    # `paid_minor` is net of refunds and chargebacks. They are added back, as they get lines of their own.
+    yield line("paid", balance.paid_minor + refunded_minor + (balance.charged_back_minor or 0), details)
     for name, minor in (
         ("refunded", refunded_minor),
-        ("sending", payment.sending_minor),
-        ("charged_back", payment.charged_back_minor),
+        ("sending", balance.sending_minor),
+        ("charged_back", balance.charged_back_minor),
     ):
         if minor:
             yield line(name, -minor)
     # The part of the refund that the organizer may still keep. A promised refund cannot be kept.
-    undecided_minor = (payment.undecided_minor or 0) - (payment.promised_minor or 0)
+    undecided_minor = (balance.undecided_minor or 0) - (balance.promised_minor or 0)
     for name, minor in (
-        ("due", payment.due_minor),
-        ("refund", unsent_refund_minor(payment) - undecided_minor),
+        ("due", balance.due_minor),
+        ("refund", unsent_refund_minor(balance) - undecided_minor),
         ("undecided", undecided_minor),
     ):
         if minor > 0:
@@ -173,22 +192,26 @@ def _arranged_lines(visitor: Visitor, order: Order) -> Iterator[MoneyLine]:
         yield MoneyLine(words["free"], "")
 
 
-def _describe_payment(visitor: Visitor, order: Order, money: MoneyOut) -> str:
+def _describe_payment(visitor: Visitor, order: Order, received: MoneyOut) -> str:
     """Describe a payment's source and date, and the previous holder who made it, if any."""
-    at = money.day or money.time
-    is_test = any(online.id == money.reference and online.mode == "test" for online in order.online)
+    at = received.day or received.time
+    is_test = any(online.id == received.reference and online.mode == "test" for online in order.online)
     parts = (
-        visitor.text["payments"]["sources"][money.source],
+        visitor.text["payments"]["sources"][received.source],
         visitor.fmt.day(at, order.event.time_zone, short=True) if at else "",
-        money.paid_by.name if money.paid_by else "",
+        received.paid_by.name if received.paid_by else "",
         visitor.text["payment_account"]["test"] if is_test else "",
     )
     return ", ".join(filter(None, parts))
 
 
 def _menu(
-    visitor: Visitor, order: Order, payment: BalanceOut, reversals: Mapping[str, int]
+    visitor: Visitor, order: Order, balance: BalanceOut, reversals: Mapping[str, int]
 ) -> Iterator[Action]:
+    """Yield the actions that refund money, or reverse a payment that was recorded by mistake.
+
+    `reversals` has the amount that each reversal would take back, by payment id.
+    """
     words = visitor.text["person"]
     for online in order.online:
         undisputed_minor = online.amount_minor - (online.withdrawn_minor or 0)
@@ -197,16 +220,16 @@ def _menu(
             yield Action(
                 words["refund_online"], order.dialog("give_back", payment=online.id), icon="card", hint=hint
             )
-    if payment.paid_minor:
+    if balance.paid_minor:
         yield Action(words["record_refund"], order.dialog("paid", refund=1), icon="undo")
-    for money in payment.money or ():
-        if money.reversible and money.id:
-            amount = format_amount_input(money.amount_minor, payment.currency, visitor.language)
+    for received in balance.money or ():
+        if received.reversible and received.id:
+            amount = format_amount_input(received.amount_minor, balance.currency, visitor.language)
             yield Action(
-                words["take_back"].format(amount=visitor.fmt.money(reversals[money.id], payment.currency)),
-                post={"action": "take_back", "mistake": money.id, "amount": amount},
+                words["take_back"].format(amount=visitor.fmt.money(reversals[received.id], balance.currency)),
+                post={"action": "take_back", "mistake": received.id, "amount": amount},
                 icon="trash",
-                hint=_describe_payment(visitor, order, money),
+                hint=_describe_payment(visitor, order, received),
                 danger=True,
             )
 
@@ -214,11 +237,14 @@ def _menu(
 def _online_remarks(visitor: Visitor, order: Order, online: PaymentShown) -> Iterator[tuple[bool, str]]:
     """Yield (is_problem, text) for the refunds and the dispute of an online payment."""
     words = visitor.text["online_payment"]
-    money = visitor.fmt.money
+    format_money = visitor.fmt.money
     for refund in online.refunds:
         if refund.registration == order.registration.id or refund.state == "failed":
             state = words["awaits_balance" if refund.awaits_balance else refund.state]
             reason = f" ({describe_refund_failure(refund.detail, visitor.language)})" if refund.detail else ""
-            yield refund.state == "failed", f"{money(refund.amount_minor, online.currency)} {state}{reason}"
+            yield (
+                refund.state == "failed",
+                f"{format_money(refund.amount_minor, online.currency)} {state}{reason}",
+            )
     if online.dispute_status:
         yield online.is_contested, describe_dispute(visitor, order.event.time_zone, online)

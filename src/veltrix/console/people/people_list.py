@@ -1,4 +1,9 @@
-"""The list of an event's attendees, with search, filters and actions on the selected orders."""
+"""The list of an event's attendees, with search, filters and actions on the selected orders.
+
+The filters in the query string, such as `?status=waitlisted`, form the "selection". The API returns the
+matching orders, each of which can fill several rows, one per person. Above the list, "shortcuts" link to
+common selections with their counts, such as "Waitlist 12".
+"""
 
 from __future__ import annotations
 
@@ -105,32 +110,32 @@ class PeoplePages:
             ticked_orders(fields) or selection_of(visitor) or default_selection(await read_event(visitor))
         )
         action = fields.get("action", "")
-        event = visitor.event_id
+        event_id = visitor.event_id
         if action in _PAGE_BY_ACTION:
             return visitor.redirect(
-                f"/console/events/{event}/{_PAGE_BY_ACTION[action]}?{urlencode(selection)}"
+                f"/console/events/{event_id}/{_PAGE_BY_ACTION[action]}?{urlencode(selection)}"
             )
         if action == "download":
-            kind = "exports"
+            endpoint = "exports"
             body = {"by": "registration"}
         elif action == "paid":
-            kind = "actions"
+            endpoint = "actions"
             body = {"action": "confirm"}
         elif action == "release":
-            kind = "actions"
+            endpoint = "actions"
             body = {"action": "release_unpaid"}
         elif action in TASK_ACTIONS:
-            kind = "actions"
+            endpoint = "actions"
             body = {"action": action}
         elif action == "ask":
-            kind = "actions"
+            endpoint = "actions"
             body = {"action": "ask_to_confirm"}
         else:
             raise Problem("not_found")
         job = await visitor.api.call(
-            JobOut, "POST", f"/v1/events/{event}/{kind}", {**body, "people": selection}
+            JobOut, "POST", f"/v1/events/{event_id}/{endpoint}", {**body, "people": selection}
         )
-        return visitor.redirect(f"/console/events/{event}/jobs/{job.id}{'/file' if job.file else ''}")
+        return visitor.redirect(f"/console/events/{event_id}/jobs/{job.id}{'/file' if job.file else ''}")
 
 
 def ticked_orders(fields: Fields) -> Fields:
@@ -140,14 +145,18 @@ def ticked_orders(fields: Fields) -> Fields:
 
 
 def has_guest_list(event: EventOut, totals: EventSummary) -> bool:
+    """Whether the event has the separate page for applications and invitations."""
     has_applications = takes_applications(event) or bool(totals.registrations.get("applied"))
     return has_applications or event.invited_only or totals.has_invitations
 
 
 def _normalize_addon_filter(event: EventOut, selection: Fields) -> Fields:
-    """Move an extra's key from the `category` filter to the `addon` filter."""
-    extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
-    return {"addon" if name == "category" and key in extras else name: key for name, key in selection.items()}
+    """Turn a ticket type filter (`category`) into an `addon` filter if it names an add-on."""
+    addon_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
+    return {
+        "addon" if name == "category" and value in addon_keys else name: value
+        for name, value in selection.items()
+    }
 
 
 def shortcuts_of(
@@ -155,22 +164,24 @@ def shortcuts_of(
 ) -> Iterator[Link]:
     """Yield links for the common filters that have matches.
 
-    Tickets are counted as on the overview, but filters about the buyer count orders. `selection` is None on
-    the page of applications and invitations.
+    "Going", "everybody", the waitlist and ticket types count tickets, and the other filters count orders.
+    `selection` is None on the page of applications and invitations, which shows the same links.
     """
     words, titles = visitor.text["shortcuts"], ticket_type_titles(visitor, event)
-    statuses = visitor.text["person_status"]
-    extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
-    tickets = [total for total in totals.tickets if total.category not in extras]
-    payments = totals.payments.registrations if totals.payments else {}
+    status_labels = visitor.text["person_status"]
+    addon_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
+    admission_totals = [total for total in totals.tickets if total.category not in addon_keys]
+    orders_by_payment_state = totals.payments.registrations if totals.payments else {}
     best_sellers = sorted(totals.tickets, key=lambda total: -total.taken) if len(totals.tickets) > 1 else []
     uses_guest_list = has_guest_list(event, totals) or bool(totals.registrations.get("declined"))
     ended_statuses = (*_ENDED_STATUSES, "declined") if uses_guest_list else _ENDED_STATUSES
-    waitlisted_count = sum(total.waiting for total in tickets)
+    waitlisted_count = sum(total.waiting for total in admission_totals)
     draw_ticket_count = count_draw_tickets(event, totals)
+    # A shortcut is (label, count, filters). The default selection includes people on the waitlist or in a
+    # draw (ticket lottery). If there are any, "going" selects only confirmed and reserved ("held") orders.
     attending_shortcut = (
         words["going"],
-        sum(total.taken for total in tickets),
+        sum(total.taken for total in admission_totals),
         {"status": "confirmed,held"} if waitlisted_count or draw_ticket_count else default_selection(event),
     )
     shortcuts: list[tuple[str, int, Fields]] = [
@@ -181,12 +192,12 @@ def shortcuts_of(
             attending_shortcut[1] + waitlisted_count + draw_ticket_count,
             default_selection(event),
         ),
-        (words["due"], payments.get("due", 0), {"payment": "due"}),
-        (words["refund"], payments.get("refund_owed", 0), {"payment": "refund_owed"}),
+        (words["due"], orders_by_payment_state.get("due", 0), {"payment": "due"}),
+        (words["refund"], orders_by_payment_state.get("refund_owed", 0), {"payment": "refund_owed"}),
         (words["waitlist"], waitlisted_count, {"status": "waitlisted"}),
         (visitor.text["draw"]["entries"], totals.registrations.get("entered", 0), {"status": "entered"}),
-        (statuses["unverified"], totals.registrations.get("unverified", 0), {"status": "unverified"}),
-        (words["returned"], totals.returned_mails, {"mail": "returned"}),
+        (status_labels["unverified"], totals.registrations.get("unverified", 0), {"status": "unverified"}),
+        (words["returned"], totals.returned_mails, {"mail": "returned"}),  # bounced mails
         (words["twice"], totals.registered_twice, {"twice": "true"}),
         (words["suspicious"], totals.suspicious_orders, {"suspicious": "true"}),
         *(
@@ -204,8 +215,7 @@ def shortcuts_of(
         yield Link(words["guests"], f"{base}/guests", current=selection is None)
     path = f"{base}/people" if selection is None else ""
     for label, count, query in shortcuts:
+        # The link to the default selection is shown even if its count is 0.
         if count or query == default_selection(event):
-            is_current = _normalize_addon_filter(event, query) == selection
-            yield Link(
-                f"{label} {visitor.fmt.count(count)}", f"{path}?{urlencode(query)}", current=is_current
-            )
+            current = _normalize_addon_filter(event, query) == selection
+            yield Link(f"{label} {visitor.fmt.count(count)}", f"{path}?{urlencode(query)}", current=current)

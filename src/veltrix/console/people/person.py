@@ -1,15 +1,11 @@
-"""Handlers for an order's page and its actions.
+"""Handlers for an order's page (a `registration` in the API) and its actions.
 
-Every form posts an `action`. The less obvious actions are:
+Every form posts an `action`. For example, `action=cancel&seat=3` cancels ticket number 3, and without `seat`
+the whole order. `act` first answers with a confirmation page, which names the amount and how many people get
+a mail. That page posts the same fields again, and `_perform_action` then calls the API.
 
-- `paid`: record a payment or a manual refund; `take_back`: reverse a payment recorded by mistake.
-- `give_back`: refund an online payment; `enough`: waive the amount that is still due.
-- `return`, `keep`: grant or deny a refund that awaits the organizer's decision.
-- `move`: change a ticket's type; `seats`: add a ticket; `tickets`: mail the tickets again.
-- `*_all`: apply the action to all occurrences of a series that were booked together.
-
-In forms and the API, `seat` is a ticket's number, `category` a ticket type, `spot` a reserved seat and `card`
-a multi-visit pass.
+Orders for several occurrences of a series that were placed together form a booking. Actions that end in
+`_all` apply to the whole booking.
 """
 
 from __future__ import annotations
@@ -56,11 +52,11 @@ _PLAIN_REQUESTS: Final[dict[str, tuple[str, dict[str, Any] | None]]] = {
     "approve": ("approve", {}),
     "confirm": ("confirm", {}),
     "release": ("release", {}),
-    "tickets": ("tickets", {}),
+    "tickets": ("tickets", {}),  # mail the tickets again
     "cancel_all": ("dates/cancel", None),
-    "enough": ("payments", {"amount_minor": 0, "accept_less": True}),
-    "keep": ("money-returns", {"keep": True}),
-    "return": ("money-returns", {}),
+    "enough": ("payments", {"amount_minor": 0, "accept_less": True}),  # waive what is still due
+    "keep": ("money-returns", {"keep": True}),  # deny a refund that awaits the organizer's decision
+    "return": ("money-returns", {}),  # grant such a refund
     "mark_refunded": ("money-returns", {"elsewhere": True}),
     "keep_all": ("dates/money-returns", {"keep": True}),
     "return_all": ("dates/money-returns", {}),
@@ -115,16 +111,19 @@ class PersonPages:
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Change the order, its note or its tags, or send its tickets again."""
         order = await read_order(visitor)
+        # Only refresh the dialog for reserved seats, without saving.
         if fields.get("redraw") == "spots":
             return await person_dialog(visitor, self._queries, order, "spots", fields)
         action = fields.setdefault("action", "")
+        # "take_back" reverses a payment that was recorded by mistake. How to reverse it (`route`) is chosen
+        # once and carried by the confirmation form, so that a resubmission repeats the same request.
         if action == "take_back" and "route" not in fields:
             fields = await plan_reversal(visitor, order, fields)
         try:
             if not has_confirmed(fields):
                 _check_refund(visitor, order, fields)
-                if question := await _confirmation(visitor, order, fields, self._queries):
-                    return question
+                if confirmation_page := await _confirmation(visitor, order, fields, self._queries):
+                    return confirmation_page
             if action == "date":
                 return await _change_date(visitor, fields)
             await _perform_action(visitor, order, fields)
@@ -140,19 +139,21 @@ class PersonPages:
 
 
 async def _change_date(visitor: Visitor, fields: Fields) -> HttpResponse:
+    """Move the order to another occurrence of its series, and redirect to its page there."""
     body = {"event": fields.get("date", "")}
-    new = await visitor.api.call(NewDateOut, "POST", f"{api_path(visitor)}/other-dates", body)
-    return visitor.redirect(f"/console/events/{new.event}/people/{new.registration}", "saved")
+    rebooked = await visitor.api.call(NewDateOut, "POST", f"{api_path(visitor)}/other-dates", body)
+    return visitor.redirect(f"/console/events/{rebooked.event}/people/{rebooked.registration}", "saved")
 
 
 def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
     """Raise `Problem` for a refund of more than was paid."""
-    payment = order.payment
+    balance = order.payment
     amount = _amount(visitor, order, fields)
+    # The action "paid" records a payment or, with the field `refund`, a refund that was made by hand.
     is_refund = fields["action"] == "paid" and fields.get("refund")
-    if is_refund and payment and isinstance(amount, int) and abs(amount) > payment.paid_minor:
-        maximum = MoneyParam(payment.paid_minor, payment.currency)
-        fault = "too_large" if payment.paid_minor else "nothing_to_refund"
+    if is_refund and balance and isinstance(amount, int) and abs(amount) > balance.paid_minor:
+        maximum = MoneyParam(balance.paid_minor, balance.currency)
+        fault = "too_large" if balance.paid_minor else "nothing_to_refund"
         raise invalid_body(FieldFault("/amount_minor", fault, {"most": maximum}))
 
 
@@ -176,22 +177,22 @@ async def _confirmation(
     visitor: Visitor, order: Order, fields: Fields, queries: Queries
 ) -> HttpResponse | None:
     """Return the confirmation page for an action, or None if it needs no confirmation."""
-    contact, action, payment = order.view.contact, fields["action"], order.payment
+    contact, action, balance = order.view.contact, fields["action"], order.payment
     amount = _amount(visitor, order, fields)
     confirmation_name = _confirmation_name(order, fields, amount)
     if contact is None or confirmation_name is None:
         return None
-    minor = {"cancel": payment.paid_minor, "enough": payment.due_minor}.get(action, amount) if payment else 0
-    money = visitor.fmt.money(abs(minor), payment.currency) if payment and isinstance(minor, int) else ""
+    minor = {"cancel": balance.paid_minor, "enough": balance.due_minor}.get(action, amount) if balance else 0
+    money = visitor.fmt.money(abs(minor), balance.currency) if balance and isinstance(minor, int) else ""
     choice, note, tickets = "", "", []
     # A refund of more than is owed needs further choices, such as the ticket that it applies to.
-    if payment and order.is_active and isinstance(amount, int) and abs(amount) > (payment.refund_minor or 0):
+    if balance and order.is_active and isinstance(amount, int) and abs(amount) > (balance.refund_minor or 0):
         if order.can_change:
             # The checkbox `cost_less` lowers the order's price by the refund;
             choice = "cost_less" if action == "paid" else ""  # without it, the refund becomes due again
-            if action in ("paid", "give_back") and abs(amount) < payment.paid_minor:
+            if action in ("paid", "give_back") and abs(amount) < balance.paid_minor:
                 tickets = await _refundable_tickets(visitor, order)
-        elif confirmation_name in ("refund", "give_back") and abs(amount) < payment.paid_minor:
+        elif confirmation_name in ("refund", "give_back") and abs(amount) < balance.paid_minor:
             confirmation_name += "_part"  # the event is cancelled, so the rest becomes a fee
     if confirmation_name in ("refund", "refund_part") and any(online.is_contested for online in order.online):
         note = visitor.text["asks"]["disputed_text"]
@@ -199,8 +200,8 @@ async def _confirmation(
         if contact.email:
             money, note = await erasure_preview(visitor, order.event, contact.email)
         else:
-            owed_minor = unsent_refund_minor(payment) if payment else 0
-            money = visitor.fmt.money(owed_minor, payment.currency) if payment and owed_minor else ""
+            owed_minor = unsent_refund_minor(balance) if balance else 0
+            money = visitor.fmt.money(owed_minor, balance.currency) if balance and owed_minor else ""
         confirmation_name = "erase_owed" if money else confirmation_name
     if action == "cancel" and _is_paid_elsewhere(order, fields.get("seat", "")):
         note = visitor.text["asks"]["paid_elsewhere_text"]
@@ -208,7 +209,7 @@ async def _confirmation(
         companions := sum(str(ticket.part_of) == fields["seat"] for ticket in order.tickets)
     ):
         note += " " + visitor.text["asks"]["whole_group_text"].format(count=companions + 1)
-    if action == "move":
+    if action == "move":  # change a ticket's type
         note = await _describe_price_change(visitor, order, fields, queries)
     if action in ("cancel", "erase") and await _is_removal_published(order, queries):
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
@@ -226,9 +227,9 @@ async def _confirmation(
         fields,
         confirmation_name,
         recipient_count,
-        contact.name,
-        money,
-        choice,
+        who=contact.name,
+        money=money,
+        choice=choice,
         note=note,
         tickets=tickets,
     )
@@ -255,20 +256,23 @@ def _is_paid_elsewhere(order: Order, number: str) -> bool:
 def _confirmation_name(order: Order, fields: Fields, amount: int | ParseFailure) -> str | None:
     """Return the name of an action's confirmation; None if it needs none or its amount is invalid."""
     action = fields["action"]
-    payment = order.payment
+    balance = order.payment
     if action in ("paid", "paid_all") and fields.get("refund"):
         return "refund" if isinstance(amount, int) else None
-    if action == "give_back":
-        payments = (payment.money or ()) if payment else ()
-        held_minor = sum(money.amount_minor for money in payments if money.reference == fields.get("payment"))
-        return "give_back" if isinstance(amount, int) and 0 < amount <= held_minor else None
+    if action == "give_back":  # refund an online payment through its provider
+        payments = (balance.money or ()) if balance else ()
+        unrefunded_minor = sum(
+            received.amount_minor for received in payments if received.reference == fields.get("payment")
+        )
+        return "give_back" if isinstance(amount, int) and 0 < amount <= unrefunded_minor else None
     if (
         action == "cancel"
         and fields.get("seat")
+        # Cancelling the only ticket cancels the order. A group's further tickets are `part_of` its first.
         and [str(ticket.number) for ticket in order.tickets if not ticket.part_of] != [fields["seat"]]
     ):
         return "cancel_ticket"
-    if action == "cancel" and payment and payment.paid_minor:
+    if action == "cancel" and balance and balance.paid_minor:
         return "cancel_paid_person"
     return f"{action}_person" if action in _ACTIONS_TO_CONFIRM else None
 
@@ -294,12 +298,13 @@ async def _perform_action(visitor: Visitor, order: Order, fields: Fields) -> Non
         person = {"email": email} if email else {"registration": order.registration.id}
         await visitor.api.post(f"/v1/events/{order.event.id}/erasures", person, key=key)
     elif action == "edit":
-        parts = editable_sections(order.event, order.view)
+        sections = editable_sections(order.event, order.view)
         if body := build_edit_patch(
-            parts, merge_edits(_edit_fields_for_merge(parts, fields), current_field_values(parts))
+            sections, merge_edits(_edit_fields_for_merge(sections, fields), current_field_values(sections))
         ):
             await visitor.api.patch(base, body, key=key)
     elif action == "address":
+        # If the ticket has changed hands, `order` can name a previous holder whose address to correct.
         former_order, email = fields.get("order", ""), fields.get("address", "")
         if not email.strip() or email.strip() != holder_address(order, former_order):
             change = (
@@ -328,25 +333,28 @@ def _post_request_for(
     for_ticket: dict[str, Any] = {} if ticket_number is None else {"seat": ticket_number}
     if action in ("paid", "paid_all"):
         return _payment_request(visitor, order, fields)
-    if action == "give_back":
+    if action == "give_back":  # refund an online payment through its provider
         amount = _amount(visitor, order, fields)
         body = {"payment": fields.get("payment", ""), "amount_minor": amount, "accept_less": True}
         return "refunds", body | _refunded_ticket(fields)
-    if action == "card":
+    if action == "card":  # change a multi-visit pass
         return action, pass_change(order.event, order.registration, fields)
-    if action == "spots":
-        chosen = {ticket.number: fields.get(f"spot.{ticket.number}") for ticket in order.tickets}
-        return action, {"seats": [{"seat": number, "spot": seat} for number, seat in chosen.items() if seat]}
-    choice = {"category": fields.get("category", "")}
-    if slot := fields.get(f"slot.{choice['category']}"):
-        choice["slot"] = slot
+    if action == "spots":  # assign reserved seats
+        seat_by_ticket = {ticket.number: fields.get(f"spot.{ticket.number}") for ticket in order.tickets}
+        return action, {
+            "seats": [{"seat": number, "spot": seat} for number, seat in seat_by_ticket.items() if seat]
+        }
+    ticket_choice = {"category": fields.get("category", "")}
+    if slot := fields.get(f"slot.{ticket_choice['category']}"):
+        ticket_choice["slot"] = slot
     bodies = {
         "cancel": for_ticket,
         "decline": {"note": fields.get("note", "")},
-        "seats": choice,
+        "seats": ticket_choice,  # add a ticket
         "transfer": for_ticket
         | {"contact": {"name": fields.get("name", ""), "email": fields.get("email", "")}},
-        **dict.fromkeys(("move", "addons") if for_ticket else (), for_ticket | choice),
+        # Changing a ticket's type and adding an add-on both need a ticket number.
+        **dict.fromkeys(("move", "addons") if for_ticket else (), for_ticket | ticket_choice),
     }
     return (action, bodies[action]) if action in bodies else _PLAIN_REQUESTS.get(action)
 
@@ -395,9 +403,9 @@ async def _remind(visitor: Visitor, order: Order, key: str) -> None:
     )
 
 
-def _edit_fields_for_merge(parts: Sequence[FormSection], fields: Fields) -> Fields:
+def _edit_fields_for_merge(sections: Sequence[FormSection], fields: Fields) -> Fields:
     """Prepare the edit form for merging. `seen_person` holds the hashes of the values it displayed."""
     submitted = {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
-    return with_unticked_choices(parts, submitted) | (
+    return with_unticked_choices(sections, submitted) | (
         {SEEN: fields["seen_person"]} if "seen_person" in fields else {}
     )
