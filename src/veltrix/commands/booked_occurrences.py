@@ -1,13 +1,13 @@
-"""Finds the occurrences of a booking, and sums their amounts due, refunds and cancellation fees.
+"""Finds the registrations that were bought together, so that they can be shown, paid and cancelled together.
 
-An occurrence (stored as `date`) is one event of a repeating series. A booking is one order for several
-occurrences, with a registration for each. A course is a series that is sold only as a whole.
+Ada buys three evenings of a weekly class. Each evening is a separate event, an occurrence of the series, with
+a separate registration. A booking is the stored list of these three registrations, and Ada's order is what
+she is charged for them. Later, her tickets and her charges can diverge from that list:
 
-A rebooking replaces a registration with one for another occurrence, which stays in the booking. A ticket that
-is transferred to another person (`is_passed_on`) leaves the booking, but its price stays in the order if the
-order has an invoice.
+- She rebooks an evening. A new registration replaces the listed one, so lookups follow the replacements.
+- She transfers an evening to Ben. She no longer sees that ticket, but its price stays on her invoice.
 
-A `Statement` sums charges and payments, in minor currency units. `registration.seats` holds the tickets.
+Amounts are in minor currency units, such as cents.
 """
 
 from __future__ import annotations
@@ -70,6 +70,7 @@ class BookedOccurrence(NamedTuple):
 
     @property
     def statement(self) -> Statement:
+        """The totals of the registration's charges, payments and refunds."""
         return statement_of(self.event, self.registration)
 
     @property
@@ -91,7 +92,7 @@ class BookedOccurrence(NamedTuple):
 
 
 class OrderOccurrences(NamedTuple):
-    """The occurrences that an order pays for."""
+    """The occurrences that one buyer is charged for."""
 
     order: str
     """The id of the order."""
@@ -164,12 +165,12 @@ class BookingLookup:
         For a transferred ticket, return only its own occurrence.
         """
         event = (await self._event_cache.find(registration.event)).event
-        only_this = [BookedOccurrence(registration, event)]
-        if registration.booking is UNSET or registration.is_passed_on:
-            return only_this
+        own_occurrence_only = [BookedOccurrence(registration, event)]
+        if registration.booking is UNSET or registration.is_passed_on:  # bought alone, or transferred
+            return own_occurrence_only
         booking = await self._original_booking(event.organizer, registration.booking)
         if booking is None or len(booking.value.dates) == 1:
-            return only_this
+            return own_occurrence_only
         histories = [
             await self._rebooking_history(event.organizer, entry.registration)
             for entry in booking.value.registrations()
@@ -178,27 +179,32 @@ class BookingLookup:
             history for history in histories if history and not any(step.is_passed_on for step in history)
         ]
         if not any(step.id == registration.id for history in untransferred for step in history):
-            return only_this  # a new holder has rebooked it
+            return own_occurrence_only  # a new holder has rebooked it
         occurrences = {
             current.id: await self._with_event(current)
             for *_, current in untransferred
             if await is_same_person(self._ports.vault, registration, current)
         }
-        occurrences[registration.id] = only_this[0]
+        occurrences[registration.id] = own_occurrence_only[0]
         return sorted(occurrences.values(), key=lambda occurrence: occurrence.event.spec.starts_ms())
 
     async def order_occurrences(self, registration: Registration, order: str = "") -> OrderOccurrences:
-        """Return the occurrences of `order`, which defaults to the order of the current holder."""
+        """Return the occurrences charged to the order with the id `order`, by default the current
+        holder's.
+        """
         order = order or order_of(registration)
         related = await self._related_registrations(registration)
         buyer_registration = next(
             (other for other in (registration, *related) if order_of(other) == order), None
         )
         held = [] if buyer_registration is None else await self.occurrences_of(buyer_registration)
+        # Only a valid invoice keeps transferred tickets in the buyer's totals.
         if all(open_invoice(other, order) is None for other in related):
             return OrderOccurrences(order, held, [])
         held_ids = {occurrence.registration.id for occurrence in held}
         others = [await self._with_event(other) for other in related if other.id not in held_ids]
+        # Keep those that have a new holder but are still charged to this order. Only amounts in the same
+        # currency can be summed, and a registration's currency is that of its tickets (`seats`).
         transferred = [
             occurrence
             for occurrence in others
@@ -244,12 +250,9 @@ class BookingLookup:
         return await holds_pass(self._ports.queries, self._ports.vault, visit)
 
     async def refund_group(self, registration: Registration) -> list[BookedOccurrence]:
-        """Return the occurrences whose refunds are shown as one sum with this registration's refund.
+        """Return the cancelled occurrences whose refunds are shown as one sum with this registration's.
 
-        If the registration is cancelled and paid, these are the booking's cancelled, paid occurrences whose
-        cancellation fee is in the same state (decided by the organizer or not). In a paid course with no
-        active occurrence left, they are all cancelled occurrences, wherever the payment was recorded.
-        Otherwise the result is only the registration's own occurrence.
+        If Ada cancels two paid evenings of 10 EUR, she sees one refund of 20 EUR.
         """
         this_occurrence = await self._with_event(registration)
         if registration.status is not RegistrationStatus.CANCELLED:
@@ -262,24 +265,28 @@ class BookingLookup:
             and occurrence.registration.seats[0].currency == registration.seats[0].currency
         ]
         paid = [occurrence for occurrence in cancelled if occurrence.was_paid]
+        # A series that is sold only as a whole has one refund once nothing of it is left, whichever of its
+        # registrations the payment was recorded for.
         if (
             paid
             and not any(occurrence.is_active for occurrence in occurrences)
             and not await self._series_reader.is_sold_individually(this_occurrence.event)
         ):
             return cancelled
+        # A final refund is not summed with one from which the organizer may still deduct a fee.
         is_fee_undecided = bool(this_occurrence.statement.undecided_minor)
-        same_state = [
+        same_fee_state = [
             occurrence
             for occurrence in paid
             if bool(occurrence.statement.undecided_minor) == is_fee_undecided
         ]
-        return same_state if this_occurrence.was_paid else [this_occurrence]
+        return same_fee_state if this_occurrence.was_paid else [this_occurrence]
 
     async def cancellation_fees(self, occurrences: Sequence[BookedOccurrence], now_ms: int) -> dict[str, int]:
-        """Return each registration's share of a course's cancellation fee if all are cancelled now.
+        """Return the fee for cancelling all these occurrences now, split by registration id.
 
-        The result is empty unless the occurrences form a course. See `course_fees`.
+        Only a course, a series that is sold as a whole, has such a joint fee. An empty result means that each
+        registration is charged its own fee.
         """
         fees = course_fees(
             [(occurrence.event.spec, occurrence.registration) for occurrence in occurrences], now_ms
@@ -317,18 +324,18 @@ class BookingLookup:
     async def settle_after_payment(
         self, paid_registration: Registration, shares: Iterable[DecidedCommand]
     ) -> None:
-        """Schedule an unfinished booking for background processing after a payment.
+        """Schedule the background job that confirms or releases a booking as a whole, after a payment.
 
-        A payment is split among the booking's registrations, and `shares` are the results of recording its
-        parts. If the booking had been released and the payment reinstated some occurrences, the booking is
-        reopened, so that finally either all of its occurrences are confirmed or none.
+        The payment was split among the booking's registrations, and `shares` has the result of recording each
+        part. A late payment may win back only two of three expired registrations. The released booking is
+        then processed again, so that it ends with all its occurrences confirmed or none.
         """
         organizer = (await self._event_cache.find(paid_registration.event)).event.organizer
         confirmed_ids = {
-            share.decision.subject
-            for share in shares
-            if share.result_fact is not None
-            and share.result_fact.fact.kind is FactKind.REGISTRATION_CONFIRMED
+            result.decision.subject
+            for result in shares
+            if result.result_fact is not None
+            and result.result_fact.fact.kind is FactKind.REGISTRATION_CONFIRMED
         }
         # Retry if the booking is changed concurrently. Setting `due_ms` schedules its processing.
         while paid_registration.booking is not UNSET and (
@@ -338,6 +345,7 @@ class BookingLookup:
             # If a bank transfer arrived in parts, `announced` lists the registrations that confirmation mails
             # have covered so far. Such a booking is not final, because a payment may confirm more.
             is_final = booking.stage is BookingStage.CONFIRMED and not booking.announced
+            # A booking that is not scheduled needs processing only if the payment confirmed something.
             if is_final or not (record.document.due_ms or confirmed_ids):
                 return
             stage = BookingStage.RELEASING if booking.stage is BookingStage.RELEASED else booking.stage
@@ -403,7 +411,7 @@ async def is_same_person(vault: Vault, registration: Registration, other: Regist
 
 
 async def holds_pass(queries: Queries, vault: Vault, visit: Registration) -> bool:
-    """Return whether the holder of `visit` also holds the pass that was used to book it."""
+    """Return whether the holder of the registration `visit` also holds the multi-visit pass that paid it."""
     visit_pass = None if visit.visit is UNSET else await queries.registration(visit.visit.card)
     return (
         visit_pass is not None
@@ -430,23 +438,28 @@ def may_cancel_occurrence(occurrence: BookedOccurrence, now_ms: int) -> bool:
 def refund_and_fee_if_cancelled(
     occurrences: Sequence[BookedOccurrence], fees: Mapping[str, int], now_ms: int
 ) -> tuple[int, int]:
-    """Return the known refund and cancellation fee if these occurrences are cancelled now.
+    """Return the refund and the cancellation fee if these occurrences are cancelled now.
 
-    The refund includes overpayments. `fees` is the result of `BookingLookup.cancellation_fees`.
+    The cancellation is simulated, and the statements before and after it are compared. A paid ticket of 50
+    EUR with an 80% refund gives (4000, 1000). An earlier overpayment is added to the refund. `fees`, from
+    `BookingLookup.cancellation_fees`, overrides the fee of a registration.
     """
     refund_minor = fee_minor = 0
     for registration, event in occurrences:
         if not has_refund_terms(BookedOccurrence(registration, event), now_ms):
             continue
-        cancelled = if_cancelled(
+        cancelled_registration = if_cancelled(
             event, registration, {ticket.number for ticket in registration.active_tickets()}, now_ms
         )
-        before, after = holder_statement([(event, registration)]), holder_statement([(event, cancelled)])
+        before, after = (
+            holder_statement([(event, registration)]),
+            holder_statement([(event, cancelled_registration)]),
+        )
         standalone_fee_minor = after.fee_minor - before.fee_minor
         # The amount that the cancellation frees, which is split into a fee and a refund.
-        released_minor = standalone_fee_minor + after.owed_minor - before.owed_minor
-        charged_fee_minor = min(released_minor, fees.get(registration.id, standalone_fee_minor))
-        refund_minor += before.owed_minor + released_minor - charged_fee_minor
+        freed_minor = standalone_fee_minor + after.owed_minor - before.owed_minor
+        charged_fee_minor = min(freed_minor, fees.get(registration.id, standalone_fee_minor))
+        refund_minor += before.owed_minor + freed_minor - charged_fee_minor
         fee_minor += charged_fee_minor
     return refund_minor, fee_minor
 
@@ -479,8 +492,10 @@ def total_amount_due(occurrences: Sequence[BookedOccurrence]) -> int:
 
 def total_reversible_cash(occurrences: Sequence[BookedOccurrence]) -> int:
     """Return the cash that can be reversed as a mistake: each occurrence's last payment, if it was cash."""
-    lines = (occurrence.statement.reversible for occurrence in occurrences)
-    return sum(line.held_minor for line in lines if line and line.payment.source is MoneySource.AT_DOOR)
+    last_payments = (occurrence.statement.reversible for occurrence in occurrences)
+    return sum(
+        line.held_minor for line in last_payments if line and line.payment.source is MoneySource.AT_DOOR
+    )
 
 
 def is_active_or_unsettled(occurrence: BookedOccurrence) -> bool:

@@ -1,10 +1,8 @@
-"""Builds the HTTP response to an accepted command (a request to change something).
+"""Builds the API's response to a write request that was accepted.
 
-The response is built from the stored outcome, the decision, so a retried request gets the same response. A
-command's result fact holds the event or registration after the change, and is None if nothing changed.
-`generated_key` is the Idempotency-Key if the server generated it.
-
-`registration.seats` holds the tickets and add-ons. A ticket's `category` is its type, and `spot` its seat.
+A request such as "cancel this registration" is queued as a command. Processing it stores a decision (accepted
+or refused) and, if anything changed, a fact with a copy of the changed registration or event. The response is
+built from that copy, so a client that retries an hour later sees the result of its own request.
 """
 
 from __future__ import annotations
@@ -102,8 +100,11 @@ class DecisionResponses:
     ) -> JsonResponse[Any]:
         """Build the response for the command's kind.
 
-        Without an `api_key` for its event, a registration is shown as its holder sees it, but without
-        personal data, because a decision stays readable after the holder's link has been replaced.
+        `generated_key` is the Idempotency-Key that the server chose if the client sent none. The response
+        includes it so that the client can retry.
+
+        Only an organizer with an `api_key` for the event sees a registration's personal data. Anybody else
+        may have transferred the ticket since the request, and could still read this response.
         """
         decision = decided.decision
         if api_key and not (
@@ -151,7 +152,7 @@ class DecisionResponses:
         if api_key:
             registration_body.order = order_of(registration)
             await self._add_organizer_fields(registration_body, registration, api_key)
-        if len(registration.seats) > 1:  # an add-on always comes with a ticket
+        if len(registration.seats) > 1:  # `seats` lists tickets and add-ons; a single item is a ticket
             add_addon_positions(
                 registration_body, await self._waitlists.addons_ahead(registration, result_fact.partition)
             )
@@ -182,6 +183,7 @@ class DecisionResponses:
             headers.append((b"location", f"/v1/events/{event.id}".encode()))
         if generated_key is not None:
             headers.append((b"idempotency-key", f'"{generated_key}"'.encode()))
+        # `hashes` holds the key that decrypts the event's access codes, which only the organizer may read.
         hashes = None
         if event.spec.access_codes and api_key and has_scope(api_key, Scope.READ):
             with suppress(PortError, Problem):  # a repeated request may find the event deleted
@@ -197,14 +199,11 @@ class DecisionResponses:
     async def _change_response(
         self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
-        """Build the response for a changed registration.
-
-        It includes ticket codes, with two exceptions. The response to a ticket transfer goes to the previous
-        holder. And if the command changed nothing, the current registration is read, which may have a new
-        holder by now.
-        """
+        """Build the response for a changed registration."""
         result_fact, decision = decided.result_fact, decided.decision
         registration = result_fact.fact.registration if result_fact is not None else None
+        # Without a signer, the response has no ticket QR codes. A former holder must not get valid codes:
+        # neither after a transfer, nor from the current registration, which is read if nothing changed.
         ticket_signer = None if registration is None or decision.kind == "transfer" else self._signer
         if registration is None:
             registration = await self._queries.registration(decision.subject)
@@ -216,9 +215,9 @@ class DecisionResponses:
         body = Changed(registration_body, decision_ref(decision))
         if api_key:
             await self._add_organizer_fields(registration_body, registration, api_key)
-            entries = result_fact.fact.entries if result_fact else ()
+            journal_entries = result_fact.fact.entries if result_fact else ()
             body.payment = next(
-                (entry.payment for entry in entries if entry.kind is EntryKind.PAYMENT), UNSET
+                (entry.payment for entry in journal_entries if entry.kind is EntryKind.PAYMENT), UNSET
             )
         else:
             hide_former_tickets(registration_body, registration)
@@ -229,36 +228,47 @@ class DecisionResponses:
     async def _check_in_response(
         self, decided: DecidedCommand, generated_key: str | None
     ) -> JsonResponse[Any]:
+        """Build the response to a scan at the door: who is admitted, to what, and what is left to pay."""
         result_fact = decided.result_fact
         assert result_fact is not None and result_fact.fact.registration is not None, (
             "an accepted check-in produces a fact with the registration"
         )
-        registration, number = result_fact.fact.registration, result_fact.fact.seat
+        registration, ticket_number = result_fact.fact.registration, result_fact.fact.seat
         index, ticket = next(
-            (index, ticket) for index, ticket in enumerate(registration.seats) if ticket.number == number
+            (index, ticket)
+            for index, ticket in enumerate(registration.seats)
+            if ticket.number == ticket_number
         )
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         checked_in_at = None if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
         event = (await self._event_cache.find(registration.event)).event
         body = CheckedIn(
-            registration.id,
-            ticket.number,
-            ticket.category,
-            checked_in_at,
-            attendee_out(registration, index, personal_data),
-            decision_ref(decided.decision),
-            [key for key in registration.admitted_to(ticket.number) if key != ticket.category] or UNSET,
-            balance_out(registration, statement_of(event, registration)),
-            check_ins_out(ticket),
-            [entry.slot.key for entry in ticket_schedule(event.spec, registration, ticket) if entry.slot]
+            registration=registration.id,
+            seat=ticket.number,
+            category=ticket.category,
+            checked_in_at=checked_in_at,
+            attendee=attendee_out(registration, index, personal_data),
+            decision=decision_ref(decided.decision),
+            addons=[
+                type_key
+                for type_key in registration.admitted_to(ticket.number)
+                if type_key != ticket.category
+            ]
             or UNSET,
-            ticket.spot,
+            payment=balance_out(registration, statement_of(event, registration)),
+            check_ins=check_ins_out(ticket),
+            slots=[
+                entry.slot.key for entry in ticket_schedule(event.spec, registration, ticket) if entry.slot
+            ]
+            or UNSET,
+            spot=ticket.spot,
         )
         return json_response(body)
 
     async def _erasure_response(
         self, decided: DecidedCommand, generated_key: str | None
     ) -> JsonResponse[Any]:
+        """Build the response to the erasure of a person's data."""
         body = Erased(True, decided.decision.event, decision_ref(decided.decision))
         if generated_key is not None:
             body.idempotency_key = generated_key

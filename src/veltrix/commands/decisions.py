@@ -1,8 +1,8 @@
-"""Implements `GET /v1/decisions/{token}`, where a client polls for the outcome of a request that got 202.
+"""Implements `GET /v1/decisions/{token}`, where a client polls for the outcome of a queued request.
 
-A write request is appended to a partitioned log as a command. Its outcome, the decision, is stored later in
-the ledger database. The token contains a receipt (the command's id and log position) and the start of the
-request body's fingerprint.
+When a sale is busy, a registration may be appended to the command log at offset 1042 while processing is
+still at offset 900. The client then gets 202 and this URL. Once processing has passed 1042, the decision to
+accept or refuse the command is in the ledger database, and the URL returns the final response.
 """
 
 from __future__ import annotations
@@ -77,7 +77,11 @@ class DecisionOperations:
         return response
 
     def parse_receipt(self, request: HttpRequest) -> tuple[Receipt, str]:
-        """Parse the path's token into a receipt and a fingerprint prefix, or raise `Problem`."""
+        """Parse the URL's token, or raise `Problem`.
+
+        Return the receipt, which has the command's id and log position, and the start of the request body's
+        hash (its fingerprint), which tells apart two requests that used the same Idempotency-Key.
+        """
         parsed = self._links.read_receipt(request.params["token"])
         if parsed is None or parsed[0].partition >= len(self._submitter.gateway.progress):
             raise Problem("unknown_decision")
@@ -87,7 +91,8 @@ class DecisionOperations:
         self, receipt: Receipt, fingerprint: str, wait_s: float
     ) -> DecidedCommand | None:
         """Wait for the decision; None on timeout. Raises `Problem`."""
-        reply = self._submitter.gateway.watch(receipt.command)
+        # Subscribe before reading, so that a decision made during the read is not missed.
+        reply_future = self._submitter.gateway.watch(receipt.command)
         try:
             decided = await self._read(receipt, fingerprint)
             if (
@@ -99,13 +104,13 @@ class DecisionOperations:
             self._submitter.gateway.waiting_requests += 1
             try:
                 await self._submitter.gateway.wait_until_passed(
-                    receipt.partition, receipt.offset, reply, wait_s
+                    receipt.partition, receipt.offset, reply_future, wait_s
                 )
             finally:
                 self._submitter.gateway.waiting_requests -= 1
             return await self._read(receipt, fingerprint)
         finally:
-            self._submitter.gateway.unwatch(receipt.command, reply)
+            self._submitter.gateway.unwatch(receipt.command, reply_future)
 
     async def _read(self, receipt: Receipt, fingerprint: str) -> DecidedCommand | None:
         """Read the decision from the ledger, or return None if it is still pending.
@@ -114,33 +119,40 @@ class DecisionOperations:
         """
         decided = await self._submitter.gateway.first_decision(receipt.command, fingerprint)
         if decided is not None:
+            # A retry is appended again at a later offset, but gets the decision of the first attempt.
             decided.replayed = receipt.offset not in (decided.decision.offset, OFFSET_UNKNOWN)
-            # An accepted command without a result fact changed nothing.
+            # The command changed nothing, so no copy of the registration (`result_fact`) was stored.
             if decided.result_fact is None and decided.decision.outcome is Outcome.ACCEPTED:
                 await self._check_holder(decided.decision)
             return decided
         if receipt.offset < self._submitter.gateway.progress[receipt.partition].next_offset:
             # Read the stored position before reading the decision again, so that a commit in between is not
             # missed.
-            head = await self._queries.head(receipt.partition)
+            stored_position = await self._queries.head(receipt.partition)
             decided = await self._submitter.gateway.first_decision(receipt.command, fingerprint)
-            if decided is None and head is not None and head.next_offset > receipt.offset:
+            if (
+                decided is None
+                and stored_position is not None
+                and stored_position.next_offset > receipt.offset
+            ):
                 raise Problem("unknown_decision")
         return decided
 
     async def _check_holder(self, decision: Decision) -> None:
         """Raise `Problem` link_replaced if the registration was transferred after the decision.
 
-        The response to a no-op command shows the current registration, which a previous holder must not see.
+        The response to a command that changed nothing shows the current registration. If Ada sent the command
+        and then gave her ticket to Ben, her polling URL must not show her Ben's registration.
         """
         if not decision.subject.startswith(REGISTRATION):
             return
         registration = await self._queries.registration(decision.subject)
-        # Without an earlier holder version, the registration was never transferred.
+        # `holder` is a counter that each transfer raises. Without an earlier value, there was no transfer.
         if registration is None or version_before(registration.holder, registration.holder_skips) == 0:
             return
         # A decision dated in the future came from a wrong clock, so its time cannot show what happened first.
         decided_ms = 0 if decision.log_time_ms > self._clock.now_ms() else decision.log_time_ms
+        # The history needs to be read only if the registration has changed since the decision.
         if registration.changed_ms >= decided_ms and not await self._had_same_holder(registration, decision):
             raise Problem("link_replaced")
 
@@ -152,7 +164,7 @@ class DecisionOperations:
         ):
             if earlier_decision.offset >= decision.offset:
                 break
-            state = result_fact.fact.registration if result_fact else None
-            if state is not None and (state.id, state.holder) == (registration.id, registration.holder):
+            earlier = result_fact.fact.registration if result_fact else None
+            if earlier is not None and (earlier.id, earlier.holder) == (registration.id, registration.holder):
                 return True
         return False

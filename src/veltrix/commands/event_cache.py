@@ -1,8 +1,11 @@
-"""An LRU cache of events, so that registrations do not wait for the ledger (the authoritative database).
+"""An LRU cache of events, so that a registration request needs no database read to find its event.
 
-Facts, the messages that describe each change, keep the cache current. If facts were missed, entries are
-reloaded in the background, so cached events still take registrations while the ledger is unavailable. The
-processing service, which accepts or refuses commands, never uses this cache.
+When an organizer edits an event, a change message (a fact) with the new version reaches `EventCache.apply`.
+Facts arrive in one stream per partition, a fixed subset of the events. If a stream has a gap, its events are
+marked stale and reloaded from the ledger database when they are next used.
+
+A stale entry is served until the reload succeeds, so sales continue while the ledger is unavailable. That is
+safe because the service that finally accepts or refuses a registration does not use this cache.
 """
 
 from __future__ import annotations
@@ -35,19 +38,17 @@ _log = get_logger("registration")
 
 
 class CachedEvent:
-    """A cached event with its partition, its keyed hashes and the id generator for public registrations.
-
-    `stale` is set if facts may have been missed, so that the entry must be reloaded.
-    """
+    """An event, with values derived from it that every request needs."""
 
     __slots__ = ("event", "hashes", "partition", "public_ids", "stale")
 
     def __init__(self, event: Event, hashes: KeyedHashes) -> None:
         self.event = event
-        self.hashes = hashes
+        self.hashes = hashes  # hashes e-mail addresses and request bodies with the event's secret key
         self.partition = partition_of(event.id)
+        # Derives the command id of an anonymous registration from its Idempotency-Key.
         self.public_ids = CommandIds((event.organizer, REGISTER_ROUTE, event.id, PUBLIC_CREDENTIAL))
-        self.stale = False
+        self.stale = False  # set if a change may have been missed
 
 
 class EventCache:
@@ -66,6 +67,7 @@ class EventCache:
         self._max_entries = max_entries
         self._entries: OrderedDict[str, CachedEvent] = OrderedDict()
         self._loading: dict[str, asyncio.Future[CachedEvent | None]] = {}
+        # Versions that arrived during a read of the same event, which may return an older version.
         self._updated_while_loading: dict[str, Event] = {}
         # Counts how often facts were missed, so that a read can detect a gap that occurred while it ran.
         self._gaps_by_partition = Counter[int]()
@@ -115,7 +117,7 @@ class EventCache:
         return entry
 
     def apply(self, fact: NumberedFact) -> None:
-        """Update the entry from a fact."""
+        """Cache the new version of an event, if the fact has one and the event is cached or being loaded."""
         event = fact.fact.event_after
         if event is None:
             return
@@ -165,18 +167,19 @@ class EventCache:
         return await asyncio.shield(loading)
 
     async def _read(self, event: str) -> CachedEvent | None:
+        """Read an event into the cache, keeping any newer version that arrived during the read."""
         gaps_before = self._gaps_by_partition[partition_of(event)]
         try:
             async with self._read_slots:
-                view = await self._consistent_reads.find(lambda: self._queries.event(event))
-                if view is None:
+                stored = await self._consistent_reads.find(lambda: self._queries.event(event))
+                if stored is None:
                     return None
-                hash_key = view.event.hash_key
-                key = (await self._vault.keys([hash_key])).get(hash_key)
+                key_id = stored.event.hash_key
+                key = (await self._vault.keys([key_id])).get(key_id)
             if key is None:  # destroyed after the event's retention period
                 return None
             updated = self._updated_while_loading.get(event)
-            newest = view.event
+            newest = stored.event
             if updated is not None and updated.version > newest.version:
                 newest = updated
             cached = self._entries.get(event)  # a stale entry that facts may have updated since

@@ -1,12 +1,15 @@
-"""Appends commands (write requests) to the log, and passes each outcome to the request that waits for it.
+"""Appends write requests to the command log, and passes each outcome to the HTTP request that waits for it.
 
-The processing service reads each partition of the log, decides (accepts or refuses) its commands, and stores
-the decisions in the ledger database. It also sends best-effort replies; if a reply is lost, the gateway reads
-the ledger. The gateway enforces two overload limits: waiting requests, and undecided commands per partition.
+A registration, for example, takes this path through `CommandGateway.append_and_wait`:
 
-The business rules are versioned, and during an upgrade a partition may still use an older version. The
-gateway appends only commands that this version supports. `buggify` and `sometimes` are hooks for simulation
-tests.
+1. Its command is appended to its event's partition of the log, say at offset 1042.
+2. A separate processing service accepts or refuses it, and stores that decision in the ledger database.
+3. That service sends a reply with the decision, which wakes the request.
+
+Replies can be lost. If processing has passed offset 1042 without a reply, the request reads the ledger. If
+time runs out before that, the caller gets the command's queue position, and the client polls.
+
+In simulation tests, `buggify` injects a fault and `sometimes` records that a rare branch was reached.
 """
 
 from __future__ import annotations
@@ -51,6 +54,7 @@ _RETRY_AFTER_MAX_S: Final = 30
 _RETRY_AFTER_UPGRADE_S: Final = 60
 _ADOPTION_POLL_S: Final = 0.1
 _NO_WAITERS: Final[DeadlineGroup] = {}
+"""A placeholder for a request that does not wait. It stays empty."""
 _REPEATED_COMMAND_OUTCOMES: Final = frozenset({Outcome.DUPLICATE, Outcome.KEY_REUSED})
 
 
@@ -60,7 +64,7 @@ class DecidedCommand:
 
     decision: Decision
     result_fact: NumberedFact | None
-    """The fact (the record of the resulting change) from which the response is built, if there is one."""
+    """The record of what the command changed, or None if it changed nothing."""
     replayed: bool
     """Whether the request is a retry that gets the decision of an earlier request."""
 
@@ -167,10 +171,10 @@ class CommandGateway:
         if len(record.value) > limits.RECORD_MAX_BYTES:  # a command can be much larger than its request
             raise Problem("body_too_large", params={"most_bytes": limits.BODY_MAX_BYTES})
         began_s = self._clock.monotonic_s()
-        key = envelope.id + envelope.fingerprint
+        waiter_key = envelope.id + envelope.fingerprint
         reply_future, deadline_group = None, _NO_WAITERS
         if wait_s > 0 and self.waiting_requests < self._settings.current.held_requests_max:
-            reply_future = self._add_waiter(key)
+            reply_future = self._add_waiter(waiter_key)
             deadline_group = self._deadlines.group_for(began_s, TICK_S if buggify("desk.give_up") else wait_s)
             deadline_group[reply_future] = None
         progress.appending += 1
@@ -195,7 +199,7 @@ class CommandGateway:
         finally:
             if reply_future is not None:
                 deadline_group.pop(reply_future, None)
-                self._remove_waiter(key, reply_future)
+                self._remove_waiter(waiter_key, reply_future)
         ended_s = self._clock.monotonic_s()
         self._meters.waited("timed_out" if reply is None else "decided", ended_s - began_s)
         if self._tracer.enabled:
@@ -205,10 +209,13 @@ class CommandGateway:
         decision = reply.decision
         if decision.outcome in _REPEATED_COMMAND_OUTCOMES:
             return await self._resolve_duplicate(envelope, decision, progress, offset)
-        return DecidedCommand(decision, reply.own, decision.offset != offset)
+        return DecidedCommand(decision, result_fact=reply.own, replayed=decision.offset != offset)
 
     async def has_rules(self, partition: int, version: int) -> bool:
-        """Return whether the partition uses at least this rules version, reading the ledger if in doubt."""
+        """Return whether the partition is processed with at least this version of the business rules.
+
+        During a rolling upgrade, it may still use an older version, which cannot read newer commands.
+        """
         progress = self.progress[partition]
         if progress.rules_version < version and (head := await self._queries.head(partition)) is not None:
             progress.record_rules_version(head.rules_version)
@@ -235,6 +242,8 @@ class CommandGateway:
         version = oldest_rules_for(envelope.body)
         if self.progress[partition].rules_version >= version:
             return envelope
+        # Wait for a version that can read at least a translation of the command. The partition may turn out
+        # to be new enough for the original.
         await self.require_rules_for(partition, envelope.body)
         if await self.has_rules(partition, version):
             return envelope
@@ -250,8 +259,8 @@ class CommandGateway:
     def admit(self, partition: int, event: str, newcomer: bool) -> None:
         """Raise `Problem` when too many commands are undecided, or when the partition is halted.
 
-        New registrations (`newcomer`) get only a share of the limit. The rest is reserved for commands that
-        are rarer and matter more: confirm, cancel, expire, and changes of events.
+        New registrations (`newcomer`) may fill 80% of the limit, and those for one event 50%. The rest is
+        reserved for commands that are rarer and matter more: confirm, cancel, expire, and changes of events.
         """
         settings = self._settings.current
         progress = self.progress[partition]
@@ -327,17 +336,19 @@ class CommandGateway:
                 # Report the length and age of the partition's backlog.
                 self._meters.line(progress.partition, progress.undecided, progress.oldest_s)
                 self._offset_waiters[progress.partition].sweep(progress.next_offset)
+            # Using the previous sweep's offsets gives each reply one interval to arrive.
             self._deadlines.wake_passed(self._offsets_at_last_sweep)
             self._offsets_at_last_sweep = [progress.next_offset for progress in self.progress]
             self._on_sweep()
 
     def release_waiters(self) -> None:
-        """Stop all waiting: undecided requests get 202 with their receipt."""
+        """Stop all waiting, so that undecided requests get 202 with a URL to poll."""
         for waiters in list(self._waiters.values()):
             for reply_future in waiters:
                 wake_waiter(reply_future)
 
     def _overload_problem(self, code: str, progress: PartitionProgress) -> Problem:
+        """Return an error that asks the client to retry when about half of the backlog is decided."""
         self._meters.request_rejected(code)
         _log.debug("turned_away", reason=code, partition=progress.partition)
         wait_s = progress.estimated_wait_s(progress.end_offset)
@@ -407,7 +418,7 @@ class CommandGateway:
         for reply in replies:
             decision = reply.decision
             last_decisions[decision.partition] = decision
-            if reply.own is not None:
+            if reply.own is not None:  # the record of what the command changed
                 self._on_fact(reply.own)
             if buggify("desk.no_reply"):
                 continue

@@ -1,7 +1,7 @@
 """Paces incoming requests when thousands of people register at once.
 
-`Intake` starts registrations in arrival order, and only a few per step (one iteration of the event loop), so
-that the process stays responsive. `DemandEstimator` estimates which tickets the queued registrations request.
+If 5,000 registrations all started in one iteration of the asyncio event loop (a step), the process would
+answer nothing else for 1.5 s. `Intake` starts 50 per step, in arrival order, and queues the rest.
 """
 
 from __future__ import annotations
@@ -16,10 +16,11 @@ from typing import Final
 _STARTS_PER_STEP: Final = 50  # starting this many registrations takes about 15 ms
 _REDUCED_STARTS_PER_STEP: Final = 5
 """Replaces `_STARTS_PER_STEP` while requests other than registrations are running."""
-_READS_PER_START: Final = 2
+_PARSES_PER_START: Final = 2
 """How many registration requests are parsed for each registration that starts."""
 _OTHER_REQUESTS_PER_STEP: Final = 8  # a buyer's own page takes about 1 ms
 _BYPASSES_PER_STEP: Final = 10
+"""How many requests per step may skip a backlog that consists only of other groups' requests."""
 _STEPS_YIELDED_MAX: Final = 12
 """How many consecutive steps a queue may skip in favour of queues with a higher priority.
 
@@ -33,9 +34,13 @@ class Stage(IntEnum):
     """The stage of a buyer's visit that a request belongs to, which determines its priority."""
 
     ARRIVAL = auto()
+    """A new visitor opens an event's page."""
     ORDER = auto()
+    """A buyer submits a registration."""
     RESULT = auto()
+    """A buyer opens the page with the registration's outcome and tickets."""
     OTHER = auto()
+    """Any other request, such as a page reload."""
 
 
 @dataclass(slots=True)
@@ -54,10 +59,9 @@ class QueueEntry:
 
 
 class _Queue:
-    """A FIFO queue that releases `per_step()` requests in each iteration (step) of the event loop.
+    """A FIFO queue that releases `per_step()` requests in each step.
 
-    A request may bypass the queue if no waiting request has the same `group_key`, such as an event id. While
-    a queue in `yields_to` has a backlog, this queue skips most steps, but is never starved.
+    While a queue in `yields_to` has a backlog, this queue skips most steps, but is never starved.
     """
 
     def __init__(self, per_step: Callable[[], int], yields_to: Sequence[_Queue] = ()) -> None:
@@ -73,6 +77,11 @@ class _Queue:
         self._waiters: deque[asyncio.Future[None]] = deque()
 
     async def wait(self, group_key: str, queue_entry: QueueEntry | None = None) -> None:
+        """Wait for this request's turn.
+
+        A request bypasses the queue if no waiting request has its `group_key`, such as an event id. A rush
+        for a concert thus does not delay the only buyer for a workshop.
+        """
         waiting_by_group = self.waiting_by_group
         if not self._is_step_scheduled:
             self._is_step_scheduled = True
@@ -103,6 +112,7 @@ class _Queue:
                 del waiting_by_group[group_key]
 
     def _next_step(self) -> None:
+        """Release this step's requests, and schedule the next step if any request was waiting."""
         waiters, self._bypassed_in_step = self._waiters, 0
         if self._steps_yielded < _STEPS_YIELDED_MAX and any(
             queue.waiting_by_group for queue in self._yields_to
@@ -133,8 +143,8 @@ class Intake:
     """
 
     def __init__(self) -> None:
-        self.other_requests = 0
-        self._parse_queue = _Queue(lambda: _READS_PER_START * self._starts_per_step())
+        self.other_requests = 0  # running requests other than registrations; the HTTP server counts them
+        self._parse_queue = _Queue(lambda: _PARSES_PER_START * self._starts_per_step())
         results, others = _Queue(lambda: _OTHER_REQUESTS_PER_STEP), _Queue(lambda: _OTHER_REQUESTS_PER_STEP)
         self._start_queue = _Queue(self._starts_per_step, yields_to=[results])
         self._queues = {
@@ -157,10 +167,7 @@ class Intake:
         return max(0, queue_entry.number - self._start_queue.departed)
 
     def wait_to_be_read(self, stage: Stage, route: str, event: str) -> Awaitable[None]:
-        """Wait until a request may be parsed.
-
-        Orders are grouped by event, other requests by route and event.
-        """
+        """Wait until a request may be parsed."""
         return self._queues[stage].wait(event if stage is Stage.ORDER else route + event)
 
     def wait_for_turn(self, event: str, queue_entry: QueueEntry | None = None) -> Awaitable[None]:
@@ -172,7 +179,10 @@ class Intake:
 
 
 class DemandEstimator:
-    """Counts the requested tickets by ticket type, over this process's most recent registrations."""
+    """Estimates which tickets the people ahead in the queue want, for the page that a waiting buyer sees.
+
+    If the last 100 registrations asked for 30 VIP tickets, then 1,000 queued ones want about 300.
+    """
 
     def __init__(self) -> None:
         self._registrations = 0

@@ -1,16 +1,14 @@
-"""Limits the mails that visitors without an API key can trigger to one mailbox in a day.
+"""Stops visitors from flooding a stranger's mailbox by entering its address in public forms.
 
-Anybody can type a stranger's address. So each request that triggers a mail counts against a quota
-(`Allowance`) of the recipient's mailbox. All processes share the counts, which are stored under a keyed hash
-of the mailbox. Mails triggered by organizers, payments or the waitlist never count, and a registration counts
-only until it is paid.
+Handlers call `MailLimit` before they submit a visitor's command (a write request, wrapped in an `Envelope`).
+The mails that it would trigger count against a daily quota of the recipient, which all processes share. Mails
+triggered by organizers, payments or the waitlist never count, and a registration counts only until it is
+paid.
 
-An order over the limit is still accepted, but its personal data is marked as `combined`. The notification
-service then withholds the order's mails, and the recipient gets one combined mail a day with a link to all
-tickets. docs/contributors/decisions.md gives the reasons.
-
-An `Envelope` wraps a command with its metadata. `box` is a person's encrypted data, `seats` are tickets, and
-`seat` is a ticket number.
+Suppose somebody registers ada@example.org six times for one event, and the quota is five. The sixth
+registration is still accepted, but the command's encrypted personal data (`box`) is marked as `combined`. The
+notification service withholds the mails of such registrations, and Ada gets one combined mail a day with a
+link to all her tickets. docs/contributors/decisions.md gives the reasons.
 """
 
 from __future__ import annotations
@@ -59,6 +57,7 @@ from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 _GLOBAL_OWNER: Final = "-"  # no organizer has this name
+"""Every record needs an organizer, but a mailbox's count spans all organizers."""
 _MAX_UPDATE_ATTEMPTS: Final = 10
 """How often to try updating a mailbox's count when concurrent writes conflict."""
 _COMMANDS_WITH_RECEIPT: Final = (
@@ -116,6 +115,7 @@ class MailRequest(msgspec.Struct, frozen=True, array_like=True):
         same_allowance = [other for other in requests if other.allowance is self.allowance]
         if self.allowance is not Allowance.TICKETS:
             return sum(other.mails for other in same_allowance) < limits.MAILS_PER_MAILBOX_MAX
+        # Ticket mails have two quotas: a total, and a lower one for each event.
         same_event_count = sum(other.event == self.event for other in same_allowance) if self.event else 0
         return (
             len(same_allowance) < limits.TICKET_MAILS_PER_MAILBOX_MAX
@@ -165,7 +165,10 @@ class MailLimit:
                 await self._mark_as_combined(envelope, mailboxes)
 
     async def check_rebooking(self, organizer: str, registration: Registration, target_event: str) -> None:
-        """Count the mails of a rebooking to another event. Its job calls `mark_rebooking` later."""
+        """Count the mails of moving a registration to another event, and store who is over the limit.
+
+        A background job creates the new registration later, and applies the result with `mark_rebooking`.
+        """
         if self._settings.current.limit_per_recipient:
             request = MailRequest(
                 Allowance.TICKETS,
@@ -202,6 +205,7 @@ class MailLimit:
             request = self._request(Allowance.TICKETS, envelope)
             if mailboxes := await self._mailboxes_over_limit(envelope.organizer, emails, request):
                 await self._mark_as_combined(envelope, mailboxes)
+        # The confirmation of a cancellation is never withheld if money was paid.
         cancels_paid_order = isinstance(command, Cancel) and statement_of(event, registration).payments
         if isinstance(command, _COMMANDS_WITH_RECEIPT) and not cancels_paid_order:
             await self._count_receipts(envelope, registration)
@@ -307,7 +311,9 @@ class MailLimit:
     async def _is_first_in_process(self, mailbox: str, request: MailRequest) -> bool:
         """Return whether this is the mailbox's first ticket mail of the day in this process.
 
-        The first request stays in memory until a second arrives, so that a rush needs no reads or writes.
+        Most buyers register once, so the first request is only kept in memory, and a busy sale needs no
+        database access here. A second request stores the first one. If the first no longer counts, the second
+        takes its place in memory instead.
         """
         first_mail = self._first_ticket_mails.get(mailbox)
         if first_mail is not None and first_mail.at_ms > request.at_ms - limits.MAIL_LIMIT_WINDOW_MS:
@@ -336,6 +342,7 @@ class MailLimit:
             if request.is_repeated_in(counted):
                 return True
             if not request.is_within_quota(counted):
+                # This check reads the database for each request, so it runs only when the quota is full.
                 counted = [other for other in counted if await self._still_counts(other, now_ms)]
                 if not request.is_within_quota(counted):
                     return False
@@ -370,17 +377,27 @@ class MailLimit:
 
 
 def _names_new_holder(envelope: Envelope, registration: Registration) -> bool:
-    """Whether a ticket goes to the address in the command: it is transferred, or claimed by its link."""
+    """Whether the command gives a ticket to a new address.
+
+    It does so by a transfer, or when a guest fills in a ticket that has no personal data yet.
+    """
     is_unclaimed = any(ticket.number == envelope.seat and ticket.box is None for ticket in registration.seats)
     return isinstance(envelope.body, Transfer) or (isinstance(envelope.body, ChangeAnswers) and is_unclaimed)
 
 
 def _receipt_recipients(envelope: Envelope, registration: Registration) -> dict[str, EncryptedPayload]:
-    """Return the encrypted data of the contact and of the affected ticket's guest, by person hash."""
+    """Return the encrypted data of the people who get a confirmation of this change, by person hash.
+
+    These are the person who registered and the guest named on the changed ticket.
+    """
     command = envelope.body
-    number = envelope.seat or getattr(command, "seat", None)
-    ticket_numbers = {number} | {
-        ticket.addon.ticket for ticket in registration.seats if ticket.number == number and ticket.addon
+    # `seat` is a ticket number. The envelope has one if the request came through a single ticket's link.
+    changed_number = envelope.seat or getattr(command, "seat", None)
+    # A change to an add-on also concerns the guest of the ticket that it belongs to.
+    ticket_numbers = {changed_number} | {
+        ticket.addon.ticket
+        for ticket in registration.seats
+        if ticket.number == changed_number and ticket.addon
     }
     recipients = {
         ticket.person: ticket.box
@@ -388,5 +405,5 @@ def _receipt_recipients(envelope: Envelope, registration: Registration) -> dict[
         if ticket.number in ticket_numbers and ticket.person is not UNSET and ticket.box is not None
     }
     if isinstance(command, ChangeAnswers) and envelope.seat is not None:
-        return recipients
+        return recipients  # a guest edited their own answers
     return recipients | {registration.person: registration.box}

@@ -1,9 +1,12 @@
-"""Tracks the backlog of each partition of the command log, and estimates queue positions and waiting times.
+"""Estimates the queue position and waiting time that buyers see during a busy sale.
 
-A command is undecided from its append until the processing service accepts or refuses it. That service
-reports its offsets in best-effort messages, so `OffsetPoller` also reads them from the ledger database: every
-second while a request waits and nothing advances, and every 5 s otherwise. A rush is a period with a
-sustained backlog, as when a sale opens.
+Write requests (commands) queue in a partitioned log until the processing service decides them, that is,
+accepts or refuses them. If a buyer's command has offset 5,000, processing is at 3,000, and 1,000 commands are
+decided per second, the buyer waits about 2 s.
+
+The hard part is the rate. A rush, a period with a backlog, begins with a slow ramp-up while thousands of
+requests are still being parsed, and only then becomes steady. The rate measured during the ramp-up would
+overstate the wait, so the previous rush's steady rate is used at first.
 """
 
 from __future__ import annotations
@@ -47,14 +50,14 @@ class PartitionProgress:
     """The offsets and the decision rate of one partition. Offsets never decrease."""
 
     __slots__ = (
-        "_busy_since",
         "_by_event",
         "_lag",
         "_last_advance_offset",
         "_last_advance_s",
         "_last_ramp_up_s",
-        "_last_rush_per_s",
+        "_last_rush_rate",
         "_ramp_up_left_s",
+        "_rush_start",
         "_samples",
         "_steady_since",
         "appending",
@@ -79,11 +82,12 @@ class PartitionProgress:
         # The time and offset at which the partition last advanced or was idle.
         self._last_advance_s: float | None = None
         self._last_advance_offset = 0
-        self._lag = Lag()
-        self._last_rush_per_s = 0.0
+        self._lag = Lag()  # derives `oldest_s` from the history of the offsets
+        self._last_rush_rate = 0.0  # steady decisions per second in the previous rush; 0 if there was none
         # When the current rush began, and when its ramp-up ended.
-        self._busy_since: _Sample | None = None
+        self._rush_start: _Sample | None = None
         self._steady_since: _Sample | None = None
+        # How long the previous ramp-up took, and how much longer the current one is expected to take.
         self._last_ramp_up_s = self._ramp_up_left_s = 0.0
         self._samples: deque[_Sample] = deque()
         # The log offsets of the new registrations that this process appended, by event id.
@@ -146,8 +150,10 @@ class PartitionProgress:
         return self.stalled_s >= limits.STANDSTILL_S
 
     def update_statistics(self, now_s: float, *, crowded: bool = False) -> None:
-        """Update the decision rate, the oldest command's age and the stall time, and drop decided commands.
-        Call it periodically. `crowded`: more registrations are waiting in the intake."""
+        """Update the decision rate, the oldest command's age and the stall time. Call it periodically.
+
+        `crowded` means that more registrations are waiting in this process and have not reached the log.
+        """
         self.oldest_s = self._lag.add_sample(now_s, self.next_offset, self.end_offset)
         if (
             self._last_advance_s is None
@@ -161,51 +167,48 @@ class PartitionProgress:
         self._update_rate(now_s, busy=self.undecided > 0 or crowded, crowded=crowded)
 
     def _update_rate(self, now_s: float, *, busy: bool, crowded: bool) -> None:
-        """Update the decision rate: under sustained load, the throughput of the last few seconds.
-
-        A rush ramps up slowly while thousands of requests are still being parsed. Until then the previous
-        rush's rate is the best estimate, scaled down if this one takes longer to ramp up.
-        """
+        """Update `rate_per_s` for the current phase: idle, ramping up or steady."""
         steady_since = self._steady_since
         if not busy:
+            # Any rush is over. Keep its measurements for the next rush if it was steady for long enough.
             if (
                 steady_since is not None
-                and self._busy_since is not None
+                and self._rush_start is not None
                 and now_s - steady_since.at_s >= _STEADY_MIN_S
             ):
-                self._last_ramp_up_s = max(steady_since.at_s - self._busy_since.at_s, _RAMP_UP_MIN_S)
-                self._last_rush_per_s = (self.next_offset - steady_since.offset) / (now_s - steady_since.at_s)
-            self.rate_per_s = self._last_rush_per_s or self.rate_per_s
+                self._last_ramp_up_s = max(steady_since.at_s - self._rush_start.at_s, _RAMP_UP_MIN_S)
+                self._last_rush_rate = (self.next_offset - steady_since.offset) / (now_s - steady_since.at_s)
+            self.rate_per_s = self._last_rush_rate or self.rate_per_s
             self._samples.clear()
-            self._busy_since = self._steady_since = None
+            self._rush_start = self._steady_since = None
             self._ramp_up_left_s = 0.0
             return
-        if self._busy_since is None:
-            self._busy_since = _Sample(now_s, self.next_offset)
-        if steady_since is None and self.next_offset - self._busy_since.offset >= _RAMP_UP_DECISIONS:
+        if self._rush_start is None:
+            self._rush_start = _Sample(now_s, self.next_offset)
+        if steady_since is None and self.next_offset - self._rush_start.offset >= _RAMP_UP_DECISIONS:
             steady_since = self._steady_since = _Sample(now_s, self.next_offset)
-            if self._last_rush_per_s:
-                self._samples.clear()
-        ramp_up_s = (now_s if steady_since is None else steady_since.at_s) - self._busy_since.at_s
+            if self._last_rush_rate:
+                self._samples.clear()  # leave the slow ramp-up out of the measurement
+        ramp_up_s = (now_s if steady_since is None else steady_since.at_s) - self._rush_start.at_s
         self._ramp_up_left_s = 0.0
-        if not self._last_rush_per_s:
+        if not self._last_rush_rate:
             self._update_first_rush_rate(now_s, crowded=crowded)
             return
+        # If this ramp-up takes 2 s and the previous one took 1 s, expect half the previous rate.
         relative_speed = self._last_ramp_up_s / max(ramp_up_s, _RAMP_UP_MIN_S)
         if steady_since is None:
             self._ramp_up_left_s = max(0.0, self._last_ramp_up_s - ramp_up_s)
-            self.rate_per_s = self._last_rush_per_s * min(1.0, relative_speed)
+            self.rate_per_s = self._last_rush_rate * min(1.0, relative_speed)
             return
         span_s, decided = self._sample_window(now_s, now_s - _RATE_SPAN_S)
+        # The first steady samples are noisy, so pad them with `blend_s` seconds at the expected rate. The
+        # padding shrinks to zero as real samples accumulate.
         blend_s = max(0.0, _BLEND_S - now_s + steady_since.at_s)
         if span_s + blend_s > 0:
-            self.rate_per_s = (decided + blend_s * relative_speed * self._last_rush_per_s) / (
-                span_s + blend_s
-            )
+            self.rate_per_s = (decided + blend_s * relative_speed * self._last_rush_rate) / (span_s + blend_s)
 
     def _update_first_rush_rate(self, now_s: float, *, crowded: bool) -> None:
-        """Update the rate during the first rush. During its ramp-up, use the mean of the average and the best
-        rate so far; there is no estimate while the intake is still crowded."""
+        """Update the rate when there is no previous rush to go by."""
         samples = self._samples
         steady_since = self._steady_since
         window_start_s = now_s - _RATE_SPAN_S
@@ -218,8 +221,9 @@ class PartitionProgress:
         if is_steady and span_s > 0:
             self.rate_per_s = decided / span_s
         elif crowded:
-            self.rate_per_s = 0.0
+            self.rate_per_s = 0.0  # no estimate while requests are still being parsed
         elif span_s >= _RATE_SPAN_MIN_S:
+            # The rate is still rising, so its average is too low. Go halfway to the best rate so far.
             intervals = zip(
                 samples, islice(samples, min(_PEAK_SAMPLES, len(samples) - 1), None), strict=False
             )
@@ -227,10 +231,7 @@ class PartitionProgress:
             self.rate_per_s = (peak_rate + decided / span_s) / 2
 
     def _sample_window(self, now_s: float, window_start_s: float) -> tuple[float, int]:
-        """Take a sample and drop those before the window.
-
-        Return the remaining time span and its decisions.
-        """
+        """Take a sample, and return the window's length in seconds and its number of decisions."""
         samples = self._samples
         samples.append(_Sample(now_s, self.next_offset))
         while samples[0].at_s < window_start_s:
@@ -257,7 +258,11 @@ class _PollState:
 
 
 class OffsetPoller:
-    """Polls each partition's head (its stored processing position) and passes it to `on_head`."""
+    """Reads each partition's processing position (its head) from the database, and passes it to `on_head`.
+
+    The processing service also reports its position in messages, but these can be lost. A partition is polled
+    every second while a request waits and nothing advances, and every 5 s otherwise.
+    """
 
     def __init__(
         self,

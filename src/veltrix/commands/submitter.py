@@ -1,10 +1,13 @@
-"""Submits commands on behalf of HTTP handlers.
+"""Turns an HTTP write request into a queued command, and the command's outcome into the HTTP response.
 
-A command is a requested change, such as a registration. It is wrapped in an `Envelope` with its id and
-metadata, and appended to a partition of the log. The processing service then accepts or refuses it, and this
-decision becomes the HTTP response. A retried request gets the same command id and therefore the same
-decision. The envelope's fingerprint, a keyed hash of the request, reveals an Idempotency-Key that is reused
-for a different request.
+A handler that cancels a ticket, for example, makes three calls:
+
+1. `request_identity` collects who is asking, and the Idempotency-Key.
+2. `envelope` gives the command an id derived from that identity, so a retry does not cancel twice.
+3. `submit` appends the command to the log and waits for the processing service's decision.
+
+An accepted command gets its normal response, and a refused one raises `Problem`. If the decision takes too
+long, the response is 202 with a URL to poll.
 """
 
 from __future__ import annotations
@@ -57,6 +60,7 @@ class RequestIdentity:
     is_key_generated: bool
     """Whether the server generated `key` because the client sent none."""
     actor: Actor
+    """Whether the request comes from an organizer or a registrant."""
 
 
 class RandomBytes:
@@ -108,7 +112,10 @@ class CommandSubmitter:
         self._clock = clock
 
     def request_identity(self, request: HttpRequest, route: str, link: str | None = None) -> RequestIdentity:
-        """Return the request's identity, generating an Idempotency-Key if the client sent none."""
+        """Return the request's identity, generating an Idempotency-Key if the client sent none.
+
+        `link` is the secret link with which a registrant manages a registration, if the request used one.
+        """
         key = request.idempotency_key()
         is_generated = False
         if key is None:
@@ -129,9 +136,10 @@ class CommandSubmitter:
         content: bytes,
         command: str = "",
     ) -> Envelope:
-        """Wrap a command about an existing event.
+        """Wrap the command `body` with its id and metadata. `command`, if given, replaces the computed id.
 
-        The fingerprint is computed from `content`. `command`, if given, replaces the computed command id.
+        `content` is the result of `fingerprint_content`. Its hash, the fingerprint, reveals an
+        Idempotency-Key that is reused for a different request.
         """
         organizer, event = cached_event.event.organizer, cached_event.event.id
         return Envelope(
@@ -189,6 +197,7 @@ class CommandSubmitter:
                 envelope, partition, wait_s, request.trace, queue_entry
             )
         except Problem as problem:
+            # The command may have reached the log, so tell the client how to retry safely and where to poll.
             if problem.code == "outcome_unknown" and generated_key is not None:
                 problem.members["idempotency_key"] = generated_key
             if problem.code == "outcome_unknown" and location:
@@ -218,11 +227,11 @@ class CommandSubmitter:
         the decision or `location`."""
         path = location or self._links.decision_path(command, queued.partition, queued.offset, fingerprint)
         body = Undecided(
-            "undecided",
-            queued.queue_position,
-            Place(queued.partition, queued.offset),
-            path,
-            self.gateway.progress[queued.partition].estimated_wait_s(queued.offset),
+            status="undecided",
+            place_in_line=queued.queue_position,
+            decision=Place(queued.partition, queued.offset),
+            location=path,
+            estimated_wait_s=self.gateway.progress[queued.partition].estimated_wait_s(queued.offset),
         )
         if generated_key is not None:
             body.idempotency_key = generated_key
@@ -245,12 +254,13 @@ class CommandSubmitter:
     ) -> Problem:
         """Build the error response for a refused command."""
         decision = decided_command.decision
+        # A command without a refusal reason was set aside (quarantined) because processing it failed.
         refusal = decision.refusal or Refusal.QUARANTINED
-        members: dict[str, object] = {"refusal": refusal.value, "decision": decision_ref(decision)}
+        body_fields: dict[str, object] = {"refusal": refusal.value, "decision": decision_ref(decision)}
         if request.key is not None and decision.detail:
-            members["explanation"] = decision.detail
+            body_fields["explanation"] = decision.detail
         if generated_key is not None:
-            members["idempotency_key"] = generated_key
+            body_fields["idempotency_key"] = generated_key
         headers = [REPLAYED] if decided_command.replayed else []
         status = STATUS[refusal]
         if refusal is Refusal.VERSION_CONFLICT and b"if-match" not in request.headers:
@@ -260,7 +270,7 @@ class CommandSubmitter:
         params = (
             {"most": parse_mailbox_allowance(decision.detail)} if refusal is Refusal.MAILBOX_UNPAID else None
         )
-        return Problem(refusal.value, params=params, status=status, headers=headers, members=members)
+        return Problem(refusal.value, params=params, status=status, headers=headers, members=body_fields)
 
 
 def fingerprint_content(parts: Sequence[str], body: object = None) -> bytes:

@@ -1,4 +1,9 @@
-"""Operations of the API on members: who may use the console, in which role, and for which events."""
+"""The API operations on an organizer's team: who may use the admin console, in which role, for which events.
+
+Inviting Grace creates a member and returns a single-use sign-in link. If the client retries with the same
+Idempotency-Key, `request.derive_bytes` yields the same member id and link token, so nothing is created twice.
+The retry of a completed request is answered by the method that the operation names in `replay`.
+"""
 
 from __future__ import annotations
 
@@ -33,9 +38,10 @@ _Ids = Annotated[
 ]
 EventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX)]
 UpdatedEventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX * limits.SERIES_DATES_MAX)]
-"""Event ids in an update.
+"""Event ids in an update, which may exceed the usual limit.
 
-The limit is higher, because dissolving a series replaces its id with those of its events.
+If a series of 50 events is split into independent events (dissolved), a member who had the id of the series
+has 50 ids instead, and must remain editable.
 """
 
 
@@ -145,12 +151,12 @@ class MemberHandlers:
         profile = Profile(body.name, body.email)
         # The id is derived from the request, so that a retry does not create a second member.
         invitee = self._sign_ins.new_member(organizer, body.role, profile, request.derive_bytes("member", 16))
-        team = [
+        other_members = [
             member for member in await self._sign_ins.members.members(organizer) if member.id != invitee.id
         ]
-        if len(team) >= limits.MEMBERS_PER_ORGANIZER_MAX:
+        if len(other_members) >= limits.MEMBERS_PER_ORGANIZER_MAX:
             raise Problem("too_many_members", params={"most": limits.MEMBERS_PER_ORGANIZER_MAX})
-        if invitee.address and any(member.address == invitee.address for member in team):
+        if invitee.address and any(member.address == invitee.address for member in other_members):
             raise Problem("already_member")
         invitee = replace(invitee, events=tuple(dict.fromkeys(body.events)))
         await self._sign_ins.members.save(invitee)
@@ -190,11 +196,13 @@ class MemberHandlers:
         role = member.role if body.role is UNSET else body.role
         events = list(member.events) if body.events is UNSET else body.events
         faults = list(_event_faults(role, events))
+        # A member who is already over the limit may stay there; see `UpdatedEventIds`.
         limit = max(limits.EVENTS_PER_MEMBER_MAX, len(member.events))
         if len(events) > limit:
             faults.append(FieldFault("/events", "too_many", {"most": limit}))
         if faults:
             raise invalid_body(*faults)
+        # Only added ids are checked, because an event that the member already has may have been deleted.
         await self._check_events(
             member.organizer, [event_id for event_id in events if event_id not in member.events]
         )
@@ -270,16 +278,16 @@ class MemberHandlers:
         return member
 
     async def _require_other_owner(self, member: Member) -> None:
-        """Raise `Problem` if nobody else is an owner."""
+        """Raise `Problem` if this member is the team's only owner."""
         team = await self._sign_ins.members.members(member.organizer)
         if member.role is Role.OWNER and sum(teammate.role is Role.OWNER for teammate in team) < 2:
             raise Problem("last_owner")
 
     async def _check_events(self, organizer: str, events: list[str]) -> None:
         """Raise `Problem` unless all events and series belong to the organizer."""
-        series = set((await self._series_reader.series_ids_by_event(organizer)).values())
+        series_ids = set((await self._series_reader.series_ids_by_event(organizer)).values())
         for event_id in events:
-            if event_id in series:
+            if event_id in series_ids:
                 continue
             if (await self._event_cache.find(event_id)).event.organizer != organizer:
                 raise Problem("unknown_event")
@@ -288,18 +296,19 @@ class MemberHandlers:
         profile = self._sign_ins.profile(member)
         sessions = await self._sign_ins.members.sessions(member.id)
         return MemberOut(
-            member.id,
-            profile.name,
-            profile.email,
-            member.role,
-            list(member.events),
-            format_timestamp(member.created_ms),
-            format_timestamp(sessions[0].seen_ms) if sessions else None,
-            self._sign_ins.notifications(member),
+            id=member.id,
+            name=profile.name,
+            email=profile.email,
+            role=member.role,
+            events=list(member.events),
+            created_at=format_timestamp(member.created_ms),
+            seen_at=format_timestamp(sessions[0].seen_ms) if sessions else None,
+            notifications=self._sign_ins.notifications(member),
         )
 
 
 def _event_faults(role: Role, events: list[str]) -> Iterator[FieldFault]:
+    """Yield the validation errors of a member's event list. An owner cannot be restricted to events."""
     if role is Role.OWNER and events:
         yield FieldFault("/events", "owners_have_all")
     for index, event_id in enumerate(events):

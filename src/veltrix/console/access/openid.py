@@ -1,5 +1,11 @@
-"""Console pages for signing in through an OpenID Connect provider, and for linking a provider account to a
-team member.
+"""Lets team members sign in to the admin console through an OpenID Connect provider.
+
+`redirect_to_provider` stores an `Attempt` in a cookie and sends the browser to the provider, which sends it
+back to `callback`. The same round trip serves three cases:
+
+- A signed-in member connects a provider account for future sign-ins.
+- Somebody with a single-use sign-in link, such as an invitation, connects an account and signs in.
+- Somebody signs in with a provider account alone.
 """
 
 from __future__ import annotations
@@ -98,7 +104,7 @@ class OpenIdPages:
             _log.warning("openid_refused", error=str(error)[: limits.DETAIL_MAX_CHARS])
             raise Problem("openid_refused") from None
         response = await self._complete_attempt(request, attempt, identity)
-        response.headers.append(self.console.cookie(_COOKIE, "", 0))
+        response.headers.append(self.console.cookie(_COOKIE, "", 0))  # deletes the cookie
         return response
 
     @console_form("/account/openid", "openIdForm", ANY_ROLE)
@@ -130,17 +136,20 @@ class OpenIdPages:
     async def _complete_attempt(
         self, request: HttpRequest, attempt: Attempt, identity: Identity
     ) -> HttpResponse:
+        """Connect or sign in the provider account `identity`, depending on how the attempt began."""
         sign_ins = self.console.sign_ins
         if attempt.member:
             session = await sign_ins.authenticate(request)
+            # The browser may have signed out or switched members while it was at the provider.
             if session is None or session.member.id != attempt.member:
                 raise Problem("openid_refused")
             await self._identities.link(session.member, identity)
             location = b"/console/account?done=openid_linked"
             return HttpResponse(303, b"", [(b"location", location), *SECURITY_HEADERS], HTML)
         if attempt.link:
-            link = await sign_ins.find_valid_link(attempt.link)
-            members = [] if link is None else await sign_ins.members_for_link(link)
+            sign_in_link = await sign_ins.find_valid_link(attempt.link)
+            members = [] if sign_in_link is None else await sign_ins.members_for_link(sign_in_link)
+            # The account is connected to one member, so the sign-in link must be unambiguous.
             if len(members) != 1 or not await sign_ins.consume_link(attempt.link):
                 raise Problem("openid_refused")
             await self._identities.link(members[0], identity)
@@ -153,7 +162,7 @@ class OpenIdPages:
         return await self._team_choice_page(request, members)
 
     async def _team_choice_page(self, request: HttpRequest, members: list[Member]) -> HttpResponse:
-        """A page to choose a team. Each choice is a sign-in link."""
+        """Let a person who is a member of several organizers' teams choose one, each by a sign-in link."""
         links = [(member, await self.console.sign_ins.create_link(member.id)) for member in members]
         return self.console.render(request, "choose_team.html", links=links)
 

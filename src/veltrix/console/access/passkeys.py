@@ -1,6 +1,11 @@
-"""Passkeys (WebAuthn), which members add on their account page and use to sign in.
+"""Passkeys (WebAuthn), with which an organizer's team members sign in to the admin console.
 
-Challenges are signed rather than stored. A used challenge is stored until it expires, to prevent replay.
+The browser first fetches options that contain a challenge, and then posts the authenticator's response. To
+create a passkey, these steps are `registration_options` and `add`. To sign in, they are
+`authentication_options` and `authenticate`.
+
+Challenges are signed, so issuing one stores nothing. A used challenge is stored until it expires, to prevent
+replay.
 """
 
 from __future__ import annotations
@@ -31,6 +36,7 @@ _SIGN_IN_PURPOSE: Final = ""
 _RANDOM_BYTES: Final = 16
 _TIME_BYTES: Final = 8
 _NO_ORGANIZER: Final = "-"  # no organizer has this name
+"""Every record needs an organizer, but a challenge is used before the organizer is known."""
 
 
 class Passkey(msgspec.Struct):
@@ -77,6 +83,7 @@ class Passkeys:
         self._sign_ins = sign_ins
         self._clock = clock
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-passkeys").digest()
+        # A passkey is stored under its organizer, with the id of its member in the record's `about` field.
         self._records = RecordStore(documents, signer, entropy, "passkey", Passkey)
         self._used_challenges = RecordStore(documents, signer, entropy, "passkey-answer", bytes)
 
@@ -151,11 +158,11 @@ class Passkeys:
             )
         except (WebAuthnException, ValueError) as error:
             raise _refused(error) from None
-        value = Passkey(name, verified.credential_id, verified.credential_public_key, verified.sign_count)
+        passkey = Passkey(name, verified.credential_id, verified.credential_public_key, verified.sign_count)
         record_id = _record_id(verified.credential_id)
         now_ms = self._clock.now_ms()
-        record = self._records.new(member.organizer, record_id, value, now_ms, about=member.id)
-        if not all(await self._records.add(record)):
+        record = self._records.new(member.organizer, record_id, passkey, now_ms, about=member.id)
+        if not all(await self._records.add(record)):  # this credential is stored already
             raise Problem("passkey_refused")
 
     async def authenticate(self, credential_json: str) -> Member:
@@ -164,6 +171,7 @@ class Passkeys:
         from webauthn.helpers.exceptions import WebAuthnException
 
         credential, challenge = await self._consume_challenge(credential_json, _SIGN_IN_PURPOSE)
+        # The user handle is the member id that `registration_options` gave to the authenticator.
         member = await self._sign_ins.members.member(_decode_text(credential.response.user_handle or ""))
         record = None
         if member is not None:
@@ -182,10 +190,10 @@ class Passkeys:
             )
         except (WebAuthnException, ValueError) as error:
             raise _refused(error) from None
-        value = msgspec.structs.replace(
+        updated = msgspec.structs.replace(
             record.value, uses=verified.new_sign_count, used_ms=self._clock.now_ms()
         )
-        if await self._records.change(record, value) is None:  # used elsewhere at the same moment, or removed
+        if await self._records.change(record, updated) is None:  # used concurrently, or removed
             raise Problem("passkey_refused")
         return member
 
@@ -207,8 +215,10 @@ class Passkeys:
         """Parse a credential, verify its challenge and mark the challenge as used. Raises `Problem`."""
         try:
             credential = msgspec.json.decode(credential_json, type=_Credential)
-            data = msgspec.json.decode(_decode_bytes(credential.response.client_data_json), type=_ClientData)
-            challenge = _decode_bytes(data.challenge)
+            client_data = msgspec.json.decode(
+                _decode_bytes(credential.response.client_data_json), type=_ClientData
+            )
+            challenge = _decode_bytes(client_data.challenge)
         except (msgspec.MsgspecError, ValueError) as error:
             raise _refused(error) from None
         content, tag = challenge[: _TIME_BYTES + _RANDOM_BYTES], challenge[_TIME_BYTES + _RANDOM_BYTES :]
@@ -219,11 +229,12 @@ class Passkeys:
         used_challenge = self._used_challenges.new(
             _NO_ORGANIZER, challenge.hex(), b"", now_ms, expires_ms=expires_ms
         )
-        if not all(await self._used_challenges.add(used_challenge)):
+        if not all(await self._used_challenges.add(used_challenge)):  # stored already, so this is a replay
             raise Problem("passkey_refused")
         return credential, challenge
 
     def _challenge(self, purpose: str) -> bytes:
+        """Return a new challenge: its expiry time, random bytes, and an HMAC over both and the purpose."""
         expires_ms = self._clock.now_ms() + limits.PASSKEY_ANSWER_S * 1000
         content = expires_ms.to_bytes(_TIME_BYTES, "big") + self._random_bytes.token(_RANDOM_BYTES)
         return content + self._tag(content, purpose)

@@ -1,6 +1,10 @@
-"""Console pages for signing in, by single-use link or passkey, and for signing out.
+"""The pages on which an organizer's team members sign in to the admin console, and sign out.
 
-A sign-in link that names no member is a setup link: its form creates an organizer's first owner.
+There are no passwords. A member enters an e-mail address, gets a single-use link, opens it and presses a
+button. A passkey or an OpenID Connect provider can be used instead.
+
+A new installation has no members yet, so it uses a setup link, whose `member` is empty. That link's page asks
+for the names of the organizer and its first owner.
 """
 
 from __future__ import annotations
@@ -37,7 +41,7 @@ from veltrix.web.authorization import Audience
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
 
-_ORGANIZER: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
+_ORGANIZER_SLUG: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
 _OWN_SITE: Final = frozenset({b"same-origin", b"none"})
 """The values of `Sec-Fetch-Site` for requests that no other site has triggered."""
 
@@ -121,7 +125,7 @@ class SignInPages:
             return await self._page(request, link=link, problem=problem, fields=fields)
         if member is None or not await sign_ins.consume_link(token):
             return await self.link_page(request)
-        if not link.member:
+        if not link.member:  # a setup link
             await self._save_organizer_name(member.organizer, fields.get("organizer", "").strip())
         return await self.console.begin_session(request, member)
 
@@ -139,14 +143,16 @@ class SignInPages:
         """
         sign_ins = self.console.sign_ins
         if link.member:
+            # One person can be a member of several organizers' teams. The form then says which to enter.
             members = await sign_ins.members_for_link(link)
             chosen = [candidate for candidate in members if candidate.id == fields.get("member")] or members
             return chosen[0] if len(chosen) == 1 else None
+        # The owner either types a new organizer's name, or selects one of `_organizers()`.
         organizer = slugify(fields.get("organizer", "")) or fields.get("existing", "")
         faults = list(check_line("name", fields.get("name", "")))
         if fields.get("email", "").strip():
             faults += check_email("email", fields["email"], self.console.settings.current.private_domains)
-        if not _ORGANIZER.fullmatch(organizer):
+        if not _ORGANIZER_SLUG.fullmatch(organizer):
             faults.append(FieldFault("organizer", "blank"))
         if faults:
             raise invalid_body(*faults)
@@ -156,7 +162,9 @@ class SignInPages:
         return member
 
     async def _save_organizer_name(self, organizer: str, entered_name: str) -> None:
-        """Keep the name of a new organization as it was typed, for its pages and mails."""
+        """Store the name as typed ("Jazz Club") for pages and mails; `organizer` is its slug
+        ("jazz-club").
+        """
         brandings = self.console.brandings
         branding = await brandings.stored(organizer)
         if entered_name and not branding.name:
@@ -186,9 +194,14 @@ class SignInPages:
         problem: Problem | None = None,
         fields: Fields | None = None,
     ) -> HttpResponse:
+        """Render the sign-in page.
+
+        A `problem` is shown at the fields it names, or else for the whole form.
+        """
         console = self.console
         language = console.language(request)
-        faults = {} if problem is None else faults_of(problem, language)
+        field_errors = {} if problem is None else faults_of(problem, language)
+        # Whether sign-in links can be mailed. The visitor's organizer is not known yet.
         request.mail_state = await console.mail_states.of(ANY_ORGANIZER)
         response = console.render(
             request,
@@ -199,9 +212,9 @@ class SignInPages:
             expired=expired,
             by_passkey=self._passkeys.is_supported,
             provider="" if self._openid is None else self._openid.provider.name,
-            problem=None if problem is None or faults else problem.body(language, request.trace_id),
+            problem=None if problem is None or field_errors else problem.body(language, request.trace_id),
             fields=fields or {},
-            faults=faults,
+            faults=field_errors,
         )
         if problem is not None:
             response.status = problem.status

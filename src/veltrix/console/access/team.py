@@ -1,4 +1,9 @@
-"""Console pages that manage an organizer's team members, API keys and check-in links (`doors` in the API)."""
+"""Admin console pages that manage who has access to an organizer's data.
+
+Access is given to team members, to API keys, and to check-in links (`doors` in the API), each of which lets a
+helper's phone scan tickets at one event. The handlers call the HTTP API as the signed-in member (`visitor`),
+so the API enforces the permissions. If it rejects a form's values, the form is shown again with the errors.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +26,10 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _EVENT_FIELD_PREFIX: Final = "event."
+"""Each event or series that a member can be restricted to has a checkbox named `event.<id>`."""
 
 
 class TeamPages:
-    """Handlers of the team's pages. Operations of the API decide who may do what."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
@@ -34,12 +38,15 @@ class TeamPages:
         """The organizer's members, and for owners the check-in links."""
         members = await visitor.api.read(MemberPage, "/v1/members")
         is_owner = visitor.api.may(Scope.ADMIN)
-        doors = (await visitor.api.read(DoorLinkList, "/v1/doors")).items if is_owner else []
-        events = {event: await _find_event(visitor, event) for event in {door.event for door in doors}}
+        check_in_links = (await visitor.api.read(DoorLinkList, "/v1/doors")).items if is_owner else []
+        events_by_id = {
+            event_id: await _find_event(visitor, event_id)
+            for event_id in {link.event for link in check_in_links}
+        }
         return visitor.page(
             "team.html",
             members=members.items,
-            doors=[(door, events[door.event]) for door in doors],
+            doors=[(link, events_by_id[link.event]) for link in check_in_links],
             is_owner=is_owner,
         )
 
@@ -50,21 +57,21 @@ class TeamPages:
     @console_form("/team", "teamForm", Scope.ADMIN)
     async def invite(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Invite somebody, or revoke a check-in link."""
-        if fields.get("door"):
-            event, _, door = fields["door"].partition("/")
-            await visitor.api.delete(f"/v1/events/{event}/doors/{door}")
+        if fields.get("door"):  # the revoke button posts to the same URL as the invitation form
+            event_id, _, check_in_link_id = fields["door"].partition("/")
+            await visitor.api.delete(f"/v1/events/{event_id}/doors/{check_in_link_id}")
             return visitor.redirect("/console/team", "saved")
         body = {name: fields.get(name, "").strip() for name in ("name", "email", "role")}
         try:
-            link = await visitor.api.call(
+            sign_in_link = await visitor.api.call(
                 SignInLink, "POST", "/v1/members", body | {"events": _events_in(fields)}
             )
         except Problem as problem:
             if problem.code == "forbidden":
                 raise
             return await _access_form(visitor, "invite.html", fields, problem)
-        mailed = bool(link.member.email) and visitor.request.mail_state is MailState.WORKING
-        return visitor.page("sign_in_link.html", link=link, mailed=mailed)
+        mailed = bool(sign_in_link.member.email) and visitor.request.mail_state is MailState.WORKING
+        return visitor.page("sign_in_link.html", link=sign_in_link, mailed=mailed)
 
     @console_page("GET", "/team/{member}", "member", Scope.ADMIN)
     async def member(self, visitor: Visitor) -> HttpResponse:
@@ -176,6 +183,7 @@ async def _event_choices(visitor: Visitor, chosen: list[str]) -> dict[str, str]:
 
 
 async def _find_event(visitor: Visitor, event_id: str) -> EventOut | None:
+    """Return the organizer's event with this id, or None if there is none or it cannot be read."""
     if is_id(EVENT, event_id):
         with suppress(Problem):
             event = await visitor.api.read(EventOut, f"/v1/events/{event_id}")
@@ -198,5 +206,6 @@ def _events_in(fields: Fields) -> list[str]:
 
 
 def _faults(visitor: Visitor, problem: Problem | None) -> dict[str, str]:
+    """Return the API's error messages by form field: the JSON pointer `/events/2` becomes `events`."""
     faults = visitor.faults(problem)
     return {pointer.removeprefix("/").partition("/")[0]: text for pointer, text in faults.items()}

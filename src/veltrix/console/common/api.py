@@ -1,5 +1,8 @@
-"""The client through which console pages call the HTTP API, in-process and with the signed-in member's
-permissions.
+"""The client through which the admin console's pages call the public HTTP API.
+
+A page that calls `api.read(MemberPage, "/v1/members")` runs the same handler as an external client would,
+with the same validation and permission checks. The call stays in this process, and its permissions come from
+the signed-in team member's role.
 """
 
 from __future__ import annotations
@@ -34,17 +37,24 @@ _Response = TypeVar("_Response")
 
 
 def key_of(member: Member) -> ApiKey:
-    """The key that a member uses the API with. It is not stored, and has no secret."""
+    """Return an API key with the member's permissions. It is not stored, and has no secret."""
     scopes = SCOPES_BY_ROLE[member.role]
     events = frozenset(member.events)
-    return ApiKey(member.id, member.organizer, scopes, "", member.created_ms, "console", events)
+    return ApiKey(
+        id=member.id,
+        organizer=member.organizer,
+        scopes=scopes,
+        secret_hash="",
+        created_ms=member.created_ms,
+        label="console",
+        events=events,
+    )
 
 
 class MemberApi:
-    """The API as one member may use it.
+    """Calls the API as one team member. An error response raises `Problem`.
 
-    `read`, `find` and `call` return the operation's response type; `post`, `put`, `patch` and `delete` drop
-    the response. `key` is the Idempotency-Key. All of them raise `Problem`.
+    In all methods, `key` is the Idempotency-Key, and `version` is the resource version expected by If-Match.
     """
 
     def __init__(self, router: InProcessRouter, member: Member, request: HttpRequest) -> None:
@@ -57,7 +67,10 @@ class MemberApi:
         return has_scope(self._api_key, scope)
 
     def sees(self, event: str) -> bool:
-        """Whether the member may access this event. True for an empty id."""
+        """Whether the member may access this event.
+
+        An empty id stands for no particular event and is allowed.
+        """
         return not event or self._api_key.can_access_event(event)
 
     async def read(self, response_type: type[_Response], path: str, /, **query: object) -> _Response:
@@ -111,16 +124,16 @@ class MemberApi:
     ) -> Any:
         """Send a request and return the decoded JSON.
 
-        The request is retried while the API responds with 202 (queued but undecided). Raises `Problem` for an
-        error response, or when the retry budget is used up.
+        The API responds with 202 if a write is still queued. The request is then repeated with the same
+        Idempotency-Key, which fetches the outcome without writing twice, until the retries are used up.
         """
         if faults := list(_parse_faults(body)):
             raise invalid_body(*faults)
         encoded_body = b"" if body is None else msgspec.json.encode(body)
-        retry_budget = self._request.retry_policy
-        key = key or retry_budget.new_key()
+        retry_policy = self._request.retry_policy
+        key = key or retry_policy.new_key()
         attempt = partial(self.send, method, path, encoded_body, key=key, query=query, headers=headers)
-        response = await retry_budget.retry(attempt, lambda response: response.status == 202)
+        response = await retry_policy.retry(attempt, lambda response: response.status == 202)
         if not isinstance(response, HttpResponse):
             raise TypeError(f"{method} {path} streams its answer; use `send`")
         if response.status == 202:
@@ -137,22 +150,24 @@ class MemberApi:
         query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Sendable:
-        """Call an API operation and return its raw response. Raises `Problem`."""
+        """Call an API operation with an ASGI request derived from the browser's, and return the raw
+        response.
+        """
         endpoint, params = self._router.find(path)
         operation = endpoint.operations.get(method)
         if operation is None:
             raise Problem("not_found")
-        accepted = parse_accept_language(self._request.headers.get(b"accept-language", b""))
+        browser_languages = parse_accept_language(self._request.headers.get(b"accept-language", b""))
         query_language = lenient_query(self._request.scope).get("lang", "")
         request_headers = {
-            "accept-language": language_of(query_language, *accepted, among=CONSOLE_LANGUAGES),
+            "accept-language": language_of(query_language, *browser_languages, among=CONSOLE_LANGUAGES),
             **(headers or {}),
         }
         if key:
             request_headers["idempotency-key"] = key
         if body:
             request_headers.setdefault("content-type", "application/json")
-        scope = {
+        asgi_scope = {
             **self._request.scope,
             "method": method,
             "path": path,
@@ -164,9 +179,10 @@ class MemberApi:
         messages = [{"type": "http.request", "body": body, "more_body": False}]
 
         async def receive() -> Any:
+            """Deliver the body once, and then the browser's own messages, such as a disconnect."""
             return messages.pop() if messages else await self._request.receive()
 
-        request = HttpRequest(scope, receive, params, self._request.trace_id, self._request.trace)
+        request = HttpRequest(asgi_scope, receive, params, self._request.trace_id, self._request.trace)
         return await call_as(self._api_key, operation, request)
 
 
@@ -175,7 +191,10 @@ def _if_match(version: int | None) -> dict[str, str]:
 
 
 def _parse_faults(value: object, pointer: str = "") -> Iterator[FieldFault]:
-    """Yield a field error for each `ParseFailure` in a request body."""
+    """Yield a field error, located by a JSON pointer, for each `ParseFailure` in a request body.
+
+    A page puts a `ParseFailure` in place of a form value that it cannot parse, such as the price "abc".
+    """
     if isinstance(value, ParseFailure):
         yield FieldFault(pointer, value.code, value.params)
     elif isinstance(value, dict):

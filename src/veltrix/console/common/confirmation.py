@@ -1,8 +1,9 @@
-"""Confirmation pages for console actions that send mail, cancel tickets or close a sale.
+"""The "Are you sure?" pages for admin console actions that send mail, cancel tickets or close a sale.
 
-A form's handler returns `ask_confirmation(...)` unless `has_confirmed(fields)`. The page states who is
-affected, and submits the original form again with the confirmation's name added to the field `sure`. This
-works without JavaScript.
+Suppose an organizer submits a new venue. The form's handler saves nothing yet, and returns `ask_confirmation`
+with the name "move_event". That page says how many people will get a mail, and repeats the form in hidden
+fields, adding `sure=move_event`. Confirming posts it to the same handler, which now saves. If a form needs
+several confirmations, `sure` collects their names, separated by spaces. No JavaScript is needed.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ ANNOUNCED_FIELDS: Final = ("starts_at", "ends_at", "time_zone", "venue", "days")
 _CONTROL_FIELDS: Final = ("csrf", "lang", "sure")
 """The fields that are not copied from the original form."""
 _ACTIVE_STATUSES: Final = ("confirmed", "held", "waitlisted", "applied", "entered")
+"""The registrations that have a ticket or await one: by payment, waitlist, approval or lottery."""
 _NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "open_event",
     "approve_person",
@@ -129,19 +131,20 @@ async def unanswered_invitations(visitor: Visitor, event: EventOut) -> int:
 async def next_settings_confirmation(
     visitor: Visitor, event: EventOut, changes: dict[str, Any], given_confirmations: str = ""
 ) -> tuple[str, int] | None:
-    """Return the next confirmation that these changes need, and the number of people affected.
+    """Return the name of the next confirmation that these changes need, and the number of people affected.
 
-    `given_confirmations` lists the confirmations already given.
+    `changes` is the body of the API request that would edit the event, and `given_confirmations` is the
+    form's `sure` field. None means that the changes can be saved.
     """
     if event.status not in ("open", "closed"):  # a draft concerns nobody, and the API refuses the others
         return None
     people = await count_recipients(visitor, event)
     current = event_json(event)
     now_ms = visitor.console.clock.now_ms()
-    windows = changes.get("windows", current["windows"])
-    closes_sale = _open_at(current["windows"], now_ms) and not _open_at(windows, now_ms)
-    existing_ids = {code.id for code in event.access_codes or ()}
-    new_codes = [code for code in changes.get("access_codes", ()) if code.get("id") not in existing_ids]
+    sale_windows = changes.get("windows", current["windows"])
+    closes_sale = _open_at(current["windows"], now_ms) and not _open_at(sale_windows, now_ms)
+    existing_code_ids = {code.id for code in event.access_codes or ()}
+    new_codes = [code for code in changes.get("access_codes", ()) if code.get("id") not in existing_code_ids]
     changes_time_or_place = any(
         name in changes and changes[name] != current[name] for name in ANNOUNCED_FIELDS
     )
@@ -149,19 +152,25 @@ async def next_settings_confirmation(
         people += await unanswered_invitations(visitor, event)
     needed_confirmations = {
         "move_event": bool(people) and changes_time_or_place,
+        # With `locks`, the code's ticket types can no longer be bought without a code.
         "lock_event": any(code.get("locks", True) for code in new_codes),
         "close_event": closes_sale and event.status == "open",
     }
-    answered = given_confirmations.split()
+    confirmed = given_confirmations.split()
     # `join_url` is the link to an online event. Its change concerns only confirmed attendees.
     has_new_link = "join_url" in changes and changes["join_url"] != current.get("join_url")
-    if has_new_link and not changes_time_or_place and "new_join_url" not in answered:
-        holders = await count_recipients(visitor, event, ["confirmed"])
-        if holders:
-            return "new_join_url", holders
+    if has_new_link and not changes_time_or_place and "new_join_url" not in confirmed:
+        attendees = await count_recipients(visitor, event, ["confirmed"])
+        if attendees:
+            return "new_join_url", attendees
     # A new closing time of the draw (ticket lottery) concerns only the people who have entered it.
-    before, after = current.get("draw"), changes.get("draw")
-    if before and after and before["closes_at"] != after["closes_at"] and "move_draw" not in answered:
+    old_draw, new_draw = current.get("draw"), changes.get("draw")
+    if (
+        old_draw
+        and new_draw
+        and old_draw["closes_at"] != new_draw["closes_at"]
+        and "move_draw" not in confirmed
+    ):
         entrants = await count_recipients(visitor, event, ["entered"])
         if entrants:
             return "move_draw", entrants
@@ -169,14 +178,17 @@ async def next_settings_confirmation(
         (
             (name, people)
             for name, applies in needed_confirmations.items()
-            if applies and name not in answered
+            if applies and name not in confirmed
         ),
         None,
     )
 
 
 def _open_at(windows: list[dict[str, Any]], now_ms: int) -> bool:
-    """Whether registration is open at `now_ms`. Invalid times are left for the API to reject."""
+    """Whether the sale is open at `now_ms`, as it always is without `windows`.
+
+    Invalid times are left for the API to reject.
+    """
 
     def parse_ms(text: str | None, default: float) -> float:
         try:

@@ -1,8 +1,11 @@
-"""Builds the console's navigation: the sections, tabs and actions that a member sees on a page.
+"""Builds the navigation of the organizers' admin console.
 
-The links depend on the member's role, and on whether the member is restricted to certain events
-(`member.events`). In the API, a `date` is one occurrence of a series, `categories` are ticket types, and
-`card` is set on the ticket types of the event that sells a series' multi-visit passes.
+On `/console/events/evt_1/guests`, for example, the top-level section "events" is highlighted. The header has
+the event's title, buttons, menu and tabs, and highlights the tab "people", to which the page "guests"
+belongs. A series (a repeating event) has a similar header for all its occurrences.
+
+A team member sees only the links that their role allows. A member who is restricted to the events listed in
+`member.events` does not see the organization's settings.
 """
 
 from __future__ import annotations
@@ -28,11 +31,11 @@ from veltrix.schemas.registration_requests import parse_instant
 from veltrix.series.slugs import series_path
 from veltrix.texts import texts
 
-_EVENT_PAGES: Final = ("", "events", "series", "restore")
-_FINANCE_PAGES: Final = ("finances",)
-_TEAM_PAGES: Final = ("team", "keys", "changes")
-_SETTINGS_PAGES: Final = ("legal", "mail-account", "suppressions", "webhooks")
-"""Pages under the organization's first tab."""
+_EVENT_SECTIONS: Final = ("", "events", "series", "restore")
+_FINANCE_SECTIONS: Final = ("finances",)
+_TEAM_SECTIONS: Final = ("team", "keys", "changes")
+_SETTINGS_SECTIONS: Final = ("legal", "mail-account", "suppressions", "webhooks")
+"""The sections that have no tab of their own, and highlight the organization's first tab, "branding"."""
 _TAB_OF_PAGE: Final = {
     "actions": "people",
     "add": "people",
@@ -62,6 +65,7 @@ _TAB_OF_PAGE: Final = {
 _TABS: Final = ("slots", "seating", "people", "tickets", "payments", "messages", "door", "settings")
 """The tabs after an event's overview, or after the dates of a series."""
 _SERIES_PAGE_OF_TAB: Final = {"people": "attendees", "payments": "money"}
+"""The tabs whose URL has another name for a series than for an event."""
 _BADGE_TONES: Final[Mapping[str, Tone]] = {"open": "good", "planned": "warn", "cancelled": "bad"}
 _FINISHED_STATUSES: Final = ("ended", "cancelled")
 
@@ -82,6 +86,7 @@ class Header:
     main_action: Link | None = None
     menu: Sequence[Link] = ()
     parent: Link | None = None
+    """The link from an occurrence to its series."""
 
 
 def public_url(event: EventOut) -> str:
@@ -94,28 +99,28 @@ def public_url(event: EventOut) -> str:
 def _unused_tabs(event: EventOut) -> set[str]:
     """Return the tabs to hide because the event has no content for them.
 
-    The Tickets tab is hidden if the event offers only free appointments with a single ticket type.
+    An event that offers only free appointments (`slots`) with a single ticket type needs no Tickets tab.
     """
-    slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
+    appointment_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
     # `days == []` marks a ticket that admits to nothing by itself and only carries appointments as add-ons.
-    types_without_slots = [
+    admission_types = [
         ticket_type
         for ticket_type in event.categories
-        if ticket_type.key not in slot_type_keys and ticket_type.days != []
+        if ticket_type.key not in appointment_type_keys and ticket_type.days != []
     ]
     ticket_type_count = sum(ticket_type.addon_to is None for ticket_type in event.categories)
     has_money = event.payment or any(ticket_type.price.amount_minor for ticket_type in event.categories)
-    content = {
-        "slots": slot_type_keys,
+    content_by_tab = {
+        "slots": appointment_type_keys,
         "seating": event.hall,
         "tickets": has_money
-        or types_without_slots
+        or admission_types
         or ticket_type_count > 1
         or event.access_codes
         or event.code_batches,
         "payments": has_money,
     }
-    return {tab for tab, has_content in content.items() if not has_content}
+    return {tab for tab, has_content in content_by_tab.items() if not has_content}
 
 
 class Navigation:
@@ -139,16 +144,16 @@ class Navigation:
         return self._page in ("", "tickets", "settings", "programme", "slots", "seating")
 
     def sections(self) -> list[Link]:
-        words = self._text["nav"]
+        labels = self._text["nav"]
         section = self._section
-        links = [Link(words["events"], "/console", current=section in _EVENT_PAGES)]
+        links = [Link(labels["events"], "/console", current=section in _EVENT_SECTIONS)]
         if self._member.role is Role.DOOR:
             return links
-        links.append(Link(words["finances"], "/console/finances", current=section in _FINANCE_PAGES))
+        links.append(Link(labels["finances"], "/console/finances", current=section in _FINANCE_SECTIONS))
         if not self._member.events:
             tabs = self._organization_tabs()
-            links.append(Link(words["team"], "/console/team", current=section in _TEAM_PAGES))
-            links.append(Link(words["organizer"], tabs[0].href, current=any(tab.current for tab in tabs)))
+            links.append(Link(labels["team"], "/console/team", current=section in _TEAM_SECTIONS))
+            links.append(Link(labels["organizer"], tabs[0].href, current=any(tab.current for tab in tabs)))
         return links
 
     def header(self, event: EventOut | None) -> Header | None:
@@ -158,45 +163,54 @@ class Navigation:
         """
         if event is not None:
             return self._event_header(event)
-        if self._section in _TEAM_PAGES:
-            return Header(self._text["nav"]["team"], self._team_tabs())
+        if self._section in _TEAM_SECTIONS:
+            return Header(title=self._text["nav"]["team"], tabs=self._team_tabs())
         tabs = self._organization_tabs()
-        return Header(self._text["nav"]["organizer"], tabs) if any(tab.current for tab in tabs) else None
+        return (
+            Header(title=self._text["nav"]["organizer"], tabs=tabs)
+            if any(tab.current for tab in tabs)
+            else None
+        )
 
     def series_header(self, whole_series: WholeSeries) -> Header:
-        # `model` is the occurrence whose settings represent the whole series.
-        series, words, model = whole_series.series, self._text["series"], whole_series.model
-        statuses = {date.status for date in whole_series.upcoming}
+        # One occurrence supplies the settings, such as the venue, that are shown for the whole series.
+        series, labels, representative = whole_series.series, self._text["series"], whole_series.model
+        statuses = {occurrence.status for occurrence in whole_series.upcoming}
+        # The series is open if any upcoming occurrence is; otherwise the next status in this order applies.
         state = next((name for name in ("open", "closed", "draft") if name in statuses), "ended")
-        buttons = [Link(words["share"], f"{whole_series.path}/share", "link", dialog=True)]
+        buttons = [Link(labels["share"], f"{whole_series.path}/share", icon="link", dialog=True)]
         if state != "draft":
             public_path = series_path(self._member.organizer, series.id, series.slug or "")
-            buttons.append(Link(self._text["nav"]["view_page"], public_path, "external"))
+            buttons.append(Link(self._text["nav"]["view_page"], public_path, icon="external"))
         drafts = [
-            date
-            for date in whole_series.upcoming
-            if date.status == "draft" and date.starts_at >= whole_series.now
+            occurrence
+            for occurrence in whole_series.upcoming
+            if occurrence.status == "draft" and occurrence.starts_at >= whole_series.now
         ]
         main_action = None
         if drafts and self._may_write:
             # Prefer the first draft that was not edited individually (`by_hand`).
-            first = min(drafts, key=lambda date: date.by_hand).event
-            opening = f"{whole_series.path}/later?what=open&event={first}"
-            main_action = Link(self._text["later"]["button_open"], opening, "check", dialog=True)
+            draft_id = min(drafts, key=lambda occurrence: occurrence.by_hand).event
+            open_sale_url = f"{whole_series.path}/later?what=open&event={draft_id}"
+            main_action = Link(self._text["later"]["button_open"], open_sale_url, icon="check", dialog=True)
         dissolve = Link(
-            words["dissolve"], f"{whole_series.path}/options/dissolve", "close", dialog=True, danger=True
+            labels["dissolve"],
+            f"{whole_series.path}/options/dissolve",
+            icon="close",
+            dialog=True,
+            danger=True,
         )
-        export = Link(words["export"], f"{whole_series.path}/people", "download")
-        venue = [self._translated(model.venue)] if model and model.venue else []
+        export = Link(labels["export"], f"{whole_series.path}/people", icon="download")
+        venue = [self._translated(representative.venue)] if representative and representative.venue else []
         return Header(
-            self._translated(series.title),
-            self._series_tabs(whole_series),
-            Badge(self._text["status"][state], _BADGE_TONES.get(state, "plain")),
-            " · ".join([whole_series.describe(self._fmt.language), *venue]),
-            self.all_events,
-            buttons,
-            main_action,
-            [export, dissolve] if self._may_write else [export],
+            title=self._translated(series.title),
+            tabs=self._series_tabs(whole_series),
+            status=Badge(self._text["status"][state], _BADGE_TONES.get(state, "plain")),
+            subtitle=" · ".join([whole_series.describe(self._fmt.language), *venue]),
+            back=self.all_events,
+            buttons=buttons,
+            main_action=main_action,
+            menu=[export, dissolve] if self._may_write else [export],
         )
 
     def _series_tabs(self, whole_series: WholeSeries) -> list[Link]:
@@ -207,6 +221,7 @@ class Navigation:
             hidden |= {*SERIES_WIDE_PAGES, "door"}
         for tab in _TABS:
             page = _SERIES_PAGE_OF_TAB.get(tab, tab)
+            # Series-wide pages reuse an event's pages, with the id of the series in place of an event id.
             base_path = (
                 f"/console/events/{whole_series.series.id}"
                 if page in SERIES_WIDE_PAGES
@@ -232,22 +247,23 @@ class Navigation:
         """Return the warning shown on every page while mail delivery is not working."""
         if mail_state is MailState.WORKING or self._section == "mail-account":
             return None
-        words = self._text["mail"]
-        fix_link = Link(words["way_out"][mail_state], "/console/mail-account", dialog=True)
+        labels = self._text["mail"]
+        fix_link = Link(labels["way_out"][mail_state], "/console/mail-account", dialog=True)
         may_open = not self._member.events and self._member.role is not Role.DOOR
         return Notice(
-            words["broken"], words["consequence"][mail_state], "bad", fix_link if may_open else None
+            labels["broken"], labels["consequence"][mail_state], "bad", fix_link if may_open else None
         )
 
     def apply_to_later(self, event: EventOut | None) -> Link | None:
         """Return the link that applies this occurrence's changes to later occurrences."""
+        # A series sells multi-visit passes (ticket types with `card`) in an event that is no occurrence.
         if not (event and event.series and self._may_write) or event.categories[0].card:
             return None
         href = f"/console/series/{event.series}/later?event={event.id}"
-        return Link(self._text["later"]["change"], href, "copy", dialog=True)
+        return Link(self._text["later"]["change"], href, icon="copy", dialog=True)
 
     def _section_tab(self, label: str, section: str) -> Link:
-        current = "branding" if self._section in _SETTINGS_PAGES else self._section
+        current = "branding" if self._section in _SETTINGS_SECTIONS else self._section
         return Link(label, f"/console/{section}", current=current == section)
 
     def _organization_tabs(self) -> list[Link]:
@@ -270,15 +286,15 @@ class Navigation:
         series = Link(self._text["series"]["of_series"], f"/console/series/{event.series}")
         parent = series if event.series and self._member.role is not Role.DOOR else None
         return Header(
-            self._translated(event.title),
-            list(self._event_tabs(event, base_path)),
-            self.status(event),
-            f"{days} · {self._translated(event.venue)}" if event.venue else days,
-            parent or self.all_events,
-            list(self._event_buttons(event, base_path)),
-            self._main_action(event, base_path),
-            list(self._event_menu(event, base_path)),
-            parent,
+            title=self._translated(event.title),
+            tabs=list(self._event_tabs(event, base_path)),
+            status=self.status(event),
+            subtitle=f"{days} · {self._translated(event.venue)}" if event.venue else days,
+            back=parent or self.all_events,
+            buttons=list(self._event_buttons(event, base_path)),
+            main_action=self._main_action(event, base_path),
+            menu=list(self._event_menu(event, base_path)),
+            parent=parent,
         )
 
     def _event_tabs(self, event: EventOut, base_path: str) -> Iterator[Link]:
@@ -293,20 +309,21 @@ class Navigation:
     def _event_buttons(self, event: EventOut, base_path: str) -> Iterator[Link]:
         is_office_member = self._member.role is not Role.DOOR
         if is_office_member:
-            yield Link(self._text["share"]["title"], f"{base_path}/share", "link", dialog=True)
+            yield Link(self._text["share"]["title"], f"{base_path}/share", icon="link", dialog=True)
         if event.status != "draft":
-            yield Link(self._text["nav"]["view_page"], public_url(event), "external")
+            yield Link(self._text["nav"]["view_page"], public_url(event), icon="external")
         elif is_office_member:
-            yield Link(self._text["new_event"]["preview"], f"{base_path}/preview", "external")
+            yield Link(self._text["new_event"]["preview"], f"{base_path}/preview", icon="external")
 
     def _main_action(self, event: EventOut, base_path: str) -> Link | None:
+        """Return the button that opens or reopens the sale, if the member can do that now."""
         label = {"draft": "open", "closed": "reopen"}.get(event.status)
         if label is None or not self._may_write:
             return None
         if event.status == "draft":
-            opening = Link(self._text["event"][label], f"{base_path}/opening", "check", dialog=True)
+            opening = Link(self._text["event"][label], f"{base_path}/opening", icon="check", dialog=True)
             return opening if self._page else None  # the overview has this button in its checklist
-        return Link(self._text["event"][label], base_path, "check", dialog=True, action="open")
+        return Link(self._text["event"][label], base_path, icon="check", dialog=True, action="open")
 
     def _event_menu(self, event: EventOut, base_path: str) -> Iterator[Link]:
         if self._member.role is Role.DOOR:
@@ -314,55 +331,61 @@ class Navigation:
         if apply_to_later := self.apply_to_later(event):
             yield apply_to_later
         if self._may_write and not self._member.events:
-            yield Link(self._text["nav"]["duplicate"], f"{base_path}/copy", "copy", dialog=True)
+            yield Link(self._text["nav"]["duplicate"], f"{base_path}/copy", icon="copy", dialog=True)
             sells_passes = event.categories[0].card
             if not (
                 event.series or event.days or event.draw or sells_passes or event.status in _FINISHED_STATUSES
             ):
-                yield Link(self._text["series"]["repeat"], f"{base_path}/repeat", "calendar", dialog=True)
-        if "tickets" in _unused_tabs(event):
-            yield Link(self._text["tabs"]["tickets"], f"{base_path}/tickets", "ticket")
+                yield Link(
+                    self._text["series"]["repeat"], f"{base_path}/repeat", icon="calendar", dialog=True
+                )
+        if "tickets" in _unused_tabs(event):  # the hidden tab stays reachable through the menu
+            yield Link(self._text["tabs"]["tickets"], f"{base_path}/tickets", icon="ticket")
         if event.days:
-            yield Link(self._text["days"]["title"], f"{base_path}/days", "calendar")
-            yield Link(self._text["days"]["attendance"], f"{base_path}/attendance", "people")
+            yield Link(self._text["days"]["title"], f"{base_path}/days", icon="calendar")
+            yield Link(self._text["days"]["attendance"], f"{base_path}/attendance", icon="people")
         if event.status != "draft":
-            yield Link(self._text["reports"]["title"], f"{base_path}/reports", "document")
+            yield Link(self._text["reports"]["title"], f"{base_path}/reports", icon="document")
         if event.status == "open":
-            yield Link(self._text["live"]["title"], f"{base_path}/live", "clock")
+            yield Link(self._text["live"]["title"], f"{base_path}/live", icon="clock")
         if event.status not in _FINISHED_STATUSES:
-            yield Link(self._text["plan"]["title"], f"{base_path}/plan", "shield")
-        yield Link(self._text["print"]["title"], f"{base_path}/print", "print")
-        yield Link(self._text["files"]["title"], f"{base_path}/files", "download", dialog=True)
+            yield Link(self._text["plan"]["title"], f"{base_path}/plan", icon="shield")
+        yield Link(self._text["print"]["title"], f"{base_path}/print", icon="print")
+        yield Link(self._text["files"]["title"], f"{base_path}/files", icon="download", dialog=True)
         if self._may_write:
             yield from self._ending_actions(event, base_path)
 
     def _ending_actions(self, event: EventOut, base_path: str) -> Iterator[Link]:
-        words = self._text["event"]
+        """Yield the menu's last items, which archive, delete, reschedule, close or cancel the event."""
+        labels = self._text["event"]
         status = event.status
         if status in _FINISHED_STATUSES:
             action = "restore" if event.archived else "archive"
-            yield Link(words[action], base_path, "document", action=action)
+            yield Link(labels[action], base_path, icon="document", action=action)
             # An event that has ended can still be rescheduled or cancelled until this time.
             reschedule_deadline_ms = (parse_instant(event.end_time) or 0) + limits.RESCHEDULE_AFTER_END_MS
             if status == "cancelled" or reschedule_deadline_ms <= self._fmt.now_ms:
                 return
         if status == "draft":
-            yield Link(words["delete"], base_path, "trash", dialog=True, action="delete", danger=True)
+            yield Link(labels["delete"], base_path, icon="trash", dialog=True, action="delete", danger=True)
             return
         yield Link(
             self._text["reschedule"]["link"],
             f"{base_path}/settings/time?from=overview",
-            "calendar",
+            icon="calendar",
             dialog=True,
         )
         if status == "open":
-            yield Link(words["close"], base_path, "minus", dialog=True, action="close")
+            yield Link(labels["close"], base_path, icon="minus", dialog=True, action="close")
+        # The event that sells a series' passes (`card`) is not one of its occurrences.
         is_occurrence = event.series and not event.categories[0].card
-        label = self._text["later"]["cancel_one"] if is_occurrence else words["cancel"]
-        yield Link(label, base_path, "close", dialog=True, action="cancel", danger=True)
+        label = self._text["later"]["cancel_one"] if is_occurrence else labels["cancel"]
+        yield Link(label, base_path, icon="close", dialog=True, action="cancel", danger=True)
         if is_occurrence and status != "ended":
             cancel_later_url = f"/console/series/{event.series}/later?event={event.id}&what=cancel"
-            yield Link(self._text["later"]["cancel"], cancel_later_url, "close", dialog=True, danger=True)
+            yield Link(
+                self._text["later"]["cancel"], cancel_later_url, icon="close", dialog=True, danger=True
+            )
 
     def _translated(self, text: TextOut) -> str:
         return Text(text.default, text.values).best(self._fmt.language)

@@ -1,7 +1,9 @@
-"""The framework of the console pages: route decorators, authentication, form parsing and rendering.
+"""The shared code of the organizers' admin console: route decorators, authentication, forms and rendering.
 
-A handler decorated with `console_page` or `console_form` receives a `Visitor`, through which it calls the API
-as the signed-in team member and renders its response.
+For a handler declared with `@console_form("/team", "teamForm", Scope.ADMIN)`, this module authenticates the
+team member, checks the scope and the CSRF token, and parses the form. The handler gets a `Visitor` and the
+fields. It makes its change through `visitor.api`, and returns `visitor.redirect(...)`. If the API raises a
+`Problem` (an HTTP error), the handler shows the form again with `visitor.page(...)`.
 """
 
 from __future__ import annotations
@@ -62,34 +64,31 @@ _MAIL_SUCCESS_KEYS: Final = ("invited", "invited_reminded", "sent", "message_sen
 _RETURN_TO_COOKIE: Final = "veltrix_wanted"
 """Cookie with the page that somebody asked for before they signed in."""
 _CONSOLE_PATH: Final = re.compile(r"/console/[\w/?=&%.~+-]*", re.ASCII)
+"""The paths to which a member may be sent after signing in. This prevents open redirects."""
 ANY_ROLE: Final = None
 """The scope of pages for all members."""
 Fields = dict[str, str]
 
 
 class Visitor:
-    """The context of a signed-in request, with helpers that build the response.
-
-    `request` is the HTTP request, `visit` the session, and `api` an API client with the member's permissions.
-    `text` holds the translated console texts, and `fmt` formats dates and amounts.
-    """
+    """A signed-in member's request, with the methods that build the response."""
 
     def __init__(
         self, console: ConsolePages, request: HttpRequest, visit: Visit, router: InProcessRouter
     ) -> None:
         self.console = console
         self.request = request
-        self.visit = visit
+        self.visit = visit  # the browser's session
         self.member = visit.member
-        self.api = MemberApi(router, visit.member, request)
+        self.api = MemberApi(router, visit.member, request)  # has the member's permissions
         self.language = console.language(request)
-        self.text = texts(self.language, "console")
+        self.text = texts(self.language, "console")  # the translations
         self.fmt = Formatter(regional(self.language, request.branding.region), console.clock.now_ms())
         self.offered_languages = offered_languages(request.branding.languages)
         self.navigation = Navigation(visit.member, request.scope["path"], self.fmt)
         self._header: Header | None = None
         self._is_series_updating = False
-        self._submitted_key = ""
+        self._submitted_key = ""  # the Idempotency-Key of the submitted form
 
     @property
     def query(self) -> Fields:
@@ -110,6 +109,7 @@ class Visitor:
         Raises `Problem` unknown_series.
         """
         series_id = self.request.params.get("series") or self.request.params["event"]
+        # A background job may be copying the settings of one occurrence to the rest of the series.
         update_source_event = await running_update(self.console.jobs, self.member.organizer, series_id)
         whole_series = await load_series(self.api, series_id, self.fmt.now_ms, update_source_event)
         self._is_series_updating = whole_series.is_updating
@@ -245,26 +245,26 @@ def on_problem(render: Callable[[*_Args, Problem], _Rendered], *args: *_Args) ->
 def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handler:
     """Wrap a handler so that it requires an authorized member, redirecting anonymous users to sign in.
 
-    With `form_max_bytes`, the handler also receives the submitted fields.
+    Unless `form_max_bytes` is None, the handler also receives the form's fields. 0 means the default limit.
     """
     console: ConsolePages = method.__self__.console  # type: ignore[attr-defined] # every class of pages has it
 
     @wraps(method)
     async def handler(request: HttpRequest) -> Sendable:
-        visit = await console.sign_ins.authenticate(request)
-        if visit is None:
+        session = await console.sign_ins.authenticate(request)
+        if session is None:
             return await console.redirect_to_sign_in(request)
-        request.branding = await console.brandings.find(visit.member.organizer)
-        visitor = Visitor(console, request, visit, console.router)
+        request.branding = await console.brandings.find(session.member.organizer)
+        visitor = Visitor(console, request, session, console.router)
         visitor.check_access()
-        request.mail_state = await console.mail_states.of(visit.member.organizer)
-        # Long-running responses call `still` to check that the member has not lost access.
+        request.mail_state = await console.mail_states.of(session.member.organizer)
+        # Long-running responses call this to check that the member has not lost access.
         request.recheck_access = partial(_recheck_access, console, request)
         if request.params.get("event", "").startswith(SERIES) and not await _act_on_series(visitor):
             return visitor.redirect(f"/console/series/{quote(request.params['event'])}")
-        form = () if form_max_bytes is None else (await visitor.form(form_max_bytes),)
+        form_args = () if form_max_bytes is None else (await visitor.form(form_max_bytes),)
         try:
-            response: Sendable = await method(visitor, *form)
+            response: Sendable = await method(visitor, *form_args)
         except _FormRefused as refused:
             page = refused.render()
             return page if isinstance(page, HttpResponse) else await page
@@ -274,9 +274,11 @@ def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handl
 
 
 async def _act_on_series(visitor: Visitor) -> bool:
-    """Prepare an event page whose URL has a series id in place of the event id, so that it edits the series.
+    """Make an event's page edit a whole series (a repeating event), whose id is in the URL instead.
 
-    Return False if the page does not support this, or if the series has no editable occurrence.
+    `visitor.api` is replaced by a client that reads from one representative occurrence (`model`) and writes
+    to the series, so the page's handler needs no changes. Return False if the page does not support this, or
+    if the series has no editable occurrence.
     """
     # The path is /console/events/{id}/{page}.
     console = visitor.console
@@ -298,10 +300,10 @@ async def _act_on_series(visitor: Visitor) -> bool:
 
 async def _recheck_access(console: ConsolePages, request: HttpRequest) -> None:
     """Raise `Problem` if the member has signed out or may not open the page any more."""
-    visit = await console.sign_ins.authenticate(request)
-    if visit is None:
+    session = await console.sign_ins.authenticate(request)
+    if session is None:
         raise Problem("unauthorized")
-    Visitor(console, request, visit, console.router).check_access()
+    Visitor(console, request, session, console.router).check_access()
 
 
 def console_page(method: str, path: str, name: str, scope: Scope | None) -> Operation:
@@ -323,7 +325,7 @@ def open_page(method: str, path: str, name: str, open_to: Audience) -> Operation
 
 
 class ConsolePages:
-    """Renders pages, and serves their assets."""
+    """Renders pages, serves their assets, and holds the services that all page handlers share."""
 
     def __init__(
         self,
@@ -416,20 +418,20 @@ class ConsolePages:
     def render(self, request: HttpRequest, template: str, **values: Any) -> HttpResponse:
         """Render a page in the member's language."""
         language = self.language(request)
-        words = texts(language, "console")
+        translations = texts(language, "console")
         query = lenient_query(request.scope)
         html = self._files.render(
             template,
             language,
             {
-                "t": words,
+                "t": translations,
                 "formats": texts(language, "formats"),
                 "fmt": Formatter(regional(language, request.branding.region), self.clock.now_ms()),
                 "colon": texts(language, "formats")["colon"],
                 "language_names": language_names(),
                 "is_model_translated": is_model_translated,
                 "query": query,
-                "done": _confirmation(words, query.get("done", ""), request.mail_state),
+                "done": _confirmation(translations, query.get("done", ""), request.mail_state),
                 "path": request.scope["path"],
                 "percent": lambda share: format_percent(round(share * 100), language),
                 "words": lambda text: _in_language(text, language),
@@ -439,7 +441,7 @@ class ConsolePages:
                 "navigation": None,
                 "standing_notice": None,
                 "branding": request.branding,
-                "promise": partial(_mail_notice, words, request.mail_state),
+                "promise": partial(_mail_notice, translations, request.mail_state),
                 "mail_state": request.mail_state.value,
                 **values,
             },
@@ -461,16 +463,16 @@ class ConsolePages:
         )
 
 
-def _confirmation(words: Mapping[str, Any], name: str, mail_state: MailState) -> str:
+def _confirmation(translations: Mapping[str, Any], name: str, mail_state: MailState) -> str:
     """Return a form's success message, or a warning if its mail cannot be sent."""
     if name in _MAIL_SUCCESS_KEYS and mail_state is not MailState.WORKING:
-        return str(words["mail"]["not_sent"][mail_state.value])
-    return str(words["done"].get(name, ""))
+        return str(translations["mail"]["not_sent"][mail_state.value])
+    return str(translations["done"].get(name, ""))
 
 
-def _mail_notice(words: Mapping[str, Any], mail_state: MailState, text: str) -> str:
+def _mail_notice(translations: Mapping[str, Any], mail_state: MailState, text: str) -> str:
     """Return `text`, which announces a mail, or a warning if mail delivery is not working."""
-    return text if mail_state is MailState.WORKING else str(words["mail"]["instead"][mail_state.value])
+    return text if mail_state is MailState.WORKING else str(translations["mail"]["instead"][mail_state.value])
 
 
 def _path_and_query(request: HttpRequest) -> str:

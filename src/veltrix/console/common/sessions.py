@@ -1,7 +1,12 @@
-"""Member sign-in with single-use links and cookie sessions.
+"""Signs an organizer's team members in to the admin console, with single-use links and cookie sessions.
 
-Opening a link only shows a button, because mail scanners follow links. Secrets are stored as hashes. Forms
-carry a CSRF token derived from the session.
+Using a link starts a session. The tokens of both are stored only as hashes. The `member` field of a stored
+link (`SignIn`) says whom the link signs in:
+
+- "<member id>": that member.
+- "mailbox <member id>": any member with the same e-mail address, since one person can be in several teams.
+- "<member id> by <owner id>": that member, as long as the link's creator remains an owner.
+- "": nobody yet. The link creates the first owner of a new installation.
 """
 
 from __future__ import annotations
@@ -112,13 +117,13 @@ class SignIns:
 
     def new_member(self, organizer: str, role: Role, profile: Profile, random_id: bytes = b"") -> Member:
         """Build a new member without storing it."""
-        member = MEMBER_PREFIX + (random_id or self._entropy.token(16)).hex()
+        member_id = MEMBER_PREFIX + (random_id or self._entropy.token(16)).hex()
         if role is Role.OWNER:
             profile = msgspec.structs.replace(profile, notifications=Notifications(tasks=True, summary=True))
-        return self.with_profile(Member(member, organizer, role, self._clock.now_ms()), profile)
+        return self.with_profile(Member(member_id, organizer, role, self._clock.now_ms()), profile)
 
     def with_profile(self, member: Member, profile: Profile) -> Member:
-        """Return a copy of the member that holds the encrypted profile."""
+        """Return a copy of the member with the encrypted profile (`sealed`) and the hash of its address."""
         nonce = self._entropy.token(NONCE_BYTES)
         content = msgspec.json.encode(profile)
         encrypted = encrypt_secret(content, self._key, nonce, member.organizer, member.id)
@@ -135,7 +140,9 @@ class SignIns:
         return msgspec.json.decode(decrypted, type=Profile)
 
     def notifications(self, member: Member) -> Notifications:
-        return self.profile(member).notifications or Notifications(member.role is Role.OWNER, summary=False)
+        return self.profile(member).notifications or Notifications(
+            tasks=member.role is Role.OWNER, summary=False
+        )
 
     def with_notifications(self, member: Member, preferences: Notifications) -> Member:
         return self.with_profile(
@@ -222,6 +229,7 @@ class SignIns:
         token = self._token()
         now_ms = self._clock.now_ms()
         sessions = await self.members.sessions(member.id)
+        # The most recently used sessions come first, so the oldest make room for the new one.
         for number, session in enumerate(sessions, 1):
             if session.seen_ms + _SESSION_LIFETIME_MS <= now_ms or number >= limits.SESSIONS_PER_MEMBER_MAX:
                 await self.members.end_session(session.token)
@@ -251,12 +259,16 @@ class SignIns:
         return None if member is None else await self.with_occurrence_access(member)
 
     async def with_occurrence_access(self, member: Member) -> Member:
-        """Return the member with access to every current occurrence of their series."""
-        series = {event_id for event_id in member.events if event_id.startswith(SERIES)}
-        if not series or self._series_reader is None:
+        """Return the member with the events of each permitted series added to `events`.
+
+        A member can be restricted to a list of event ids and series ids. Expanding the series on each request
+        lets access checks compare only event ids, and covers events that join a series later.
+        """
+        series_ids = {event_id for event_id in member.events if event_id.startswith(SERIES)}
+        if not series_ids or self._series_reader is None:
             return member
         series_by_event = await self._series_reader.series_ids_by_event(member.organizer)
-        occurrences = [event for event, series_id in series_by_event.items() if series_id in series]
+        occurrences = [event for event, series_id in series_by_event.items() if series_id in series_ids]
         return replace(member, events=tuple(dict.fromkeys((*member.events, *occurrences))))
 
     async def grant_occurrence_access(self, organizer: str, series: str, events: Sequence[str]) -> None:

@@ -1,7 +1,12 @@
-"""Groups the API's `categories` into the ticket types and extras (add-ons) that organizers see.
+"""Converts an event's categories, as the API has them, into the ticket types that the admin console shows.
 
-The API has one category per price step, chained by `after`. Organizers see a single ticket type whose price
-changes. A pool is a capacity limit shared by one or more categories.
+An organizer sees one ticket type: "Standard, 200 tickets, the first 50 for 20 EUR, then 30 EUR". The API has
+a category for each of these two price steps, and expresses the quantities as pools (capacity limits):
+
+- "early" costs 20 EUR and draws from a pool of 50 and a pool of 200.
+- "standard" costs 30 EUR, has `after="early"`, and draws only from the same pool of 200.
+
+Extras (add-ons, such as parking) are grouped in the same way.
 """
 
 from __future__ import annotations
@@ -25,15 +30,14 @@ Code = AccessCodeOut | CodeBatchOut
 
 
 class SteppedTicketType(NamedTuple):
-    """A ticket type or extra with its price steps.
-
-    `steps` are the earlier prices and `last` is the final one. `pool` is the key of the pool that limits only
-    this ticket type, or empty.
-    """
+    """A ticket type or extra with its price steps."""
 
     steps: tuple[CategoryOut, ...]
+    """The earlier price steps, in order of sale."""
     last: CategoryOut
+    """The final or only price step, which identifies the ticket type."""
     pool: str
+    """The key of the pool that limits only this ticket type, or empty."""
 
     @property
     def key(self) -> str:
@@ -46,7 +50,7 @@ class SteppedTicketType(NamedTuple):
 
     @property
     def keys(self) -> list[str]:
-        return [ticket_type.key for ticket_type in self.categories]
+        return [category.key for category in self.categories]
 
     @property
     def is_extra(self) -> bool:
@@ -71,18 +75,17 @@ def ticket_types(event: EventOut) -> list[SteppedTicketType]:
 def _group_price_steps(event: EventOut, *, extras: bool) -> list[SteppedTicketType]:
     """Group the event's admission categories, or its extras, into ticket types with price steps."""
     by_key = {
-        ticket_type.key: ticket_type
-        for ticket_type in event.categories
-        if (ticket_type.addon_to is not None) == extras
+        category.key: category for category in event.categories if (category.addon_to is not None) == extras
     }
-    successor_counts = Counter(ticket_type.after for ticket_type in by_key.values())
-    pool_use_counts = Counter(pool for ticket_type in event.categories for pool in ticket_type.pools)
+    successor_counts = Counter(category.after for category in by_key.values())
+    pool_use_counts = Counter(pool for category in event.categories for pool in category.pools)
+    # A category that several others follow cannot be a price step of just one of them.
     previous_steps = {
         key: step
-        for key, ticket_type in by_key.items()
-        if successor_counts[ticket_type.after] == 1
-        and (step := by_key.get(ticket_type.after or ""))
-        and _is_step_of(step, ticket_type, pool_use_counts)
+        for key, category in by_key.items()
+        if successor_counts[category.after] == 1
+        and (step := by_key.get(category.after or ""))
+        and _is_step_of(step, category, pool_use_counts)
     }
     step_keys = {step.key for step in previous_steps.values()}
     types = []
@@ -90,6 +93,7 @@ def _group_price_steps(event: EventOut, *, extras: bool) -> list[SteppedTicketTy
     for key, last in by_key.items():
         if key not in step_keys:
             steps = _steps(last, previous_steps)
+            # Every step uses the last step's pools, so a pool with no further users is this type's own.
             exclusive_pools = (
                 pool
                 for pool in last.pools
@@ -105,29 +109,33 @@ def vat_rate(event: EventOut) -> float:
     If there are none, the paid extras count, and then all types.
     """
     types = ticket_types(event)
-    paid = [ticket for ticket in types if ticket.may_cost]
-    candidates = [ticket for ticket in paid if ticket.last.is_for_people] or paid or types
-    counts = Counter(ticket.last.tax_percent for ticket in candidates)
+    paid = [ticket_type for ticket_type in types if ticket_type.may_cost]
+    candidates = [ticket_type for ticket_type in paid if ticket_type.last.is_for_people] or paid or types
+    counts = Counter(ticket_type.last.tax_percent for ticket_type in candidates)
     return max(counts, key=lambda rate: (counts[rate], rate))
 
 
 def types_with_other_vat(event: EventOut) -> list[SteppedTicketType]:
     """Return the paid ticket types and extras whose VAT rate differs from the event's rate."""
     rate = vat_rate(event)
-    return [ticket for ticket in ticket_types(event) if ticket.may_cost and ticket.last.tax_percent != rate]
+    return [
+        ticket_type
+        for ticket_type in ticket_types(event)
+        if ticket_type.may_cost and ticket_type.last.tax_percent != rate
+    ]
 
 
 def currency_of(event: EventOut) -> str:
-    prices = [ticket_type.price for ticket_type in event.categories]
+    prices = [category.price for category in event.categories]
     return next((price for price in prices if price.amount_minor), prices[0]).currency
 
 
 def venue_pool(event: EventOut) -> str:
-    """Return the key of the pool that all admission tickets share (the venue's capacity), or an empty
-    string.
-    """
-    tickets = [ticket_type for ticket_type in event.categories if ticket_type.is_for_people]
-    return next((pool.key for pool in event.pools if all(pool.key in ticket.pools for ticket in tickets)), "")
+    """Return the key of the pool that all admissions share (the venue's capacity); empty if there is none."""
+    admissions = [category for category in event.categories if category.is_for_people]
+    return next(
+        (pool.key for pool in event.pools if all(pool.key in category.pools for category in admissions)), ""
+    )
 
 
 def price_areas(event: EventOut) -> Mapping[str, int]:
@@ -140,7 +148,7 @@ def area_names(event: EventOut, words: Mapping[str, str]) -> dict[str, str]:
 
     Pools have only keys, derived from ticket titles. `words` supplies the names of default pools.
     """
-    titles = (title for ticket_type in event.categories for title in ticket_type.title.values.values())
+    titles = (title for category in event.categories for title in category.title.values.values())
     names = {**{slugify(title): title for title in titles}, **words, "all": words[DEFAULT_POOL]}
     return {pool: names.get(pool, pool.replace("-", " ").title()) for pool in price_areas(event)}
 
@@ -183,10 +191,10 @@ def key_of(code: Code) -> str:
 def code_protected_keys(event: EventOut) -> set[str]:
     """Return the keys of the ticket types that require an access code."""
     if event.needs_access_code:
-        return {ticket_type.key for ticket_type in event.categories}
+        return {category.key for category in event.categories}
     locking_codes = (code for codes in codes_of(event).values() for code in codes if code.locks)
     locked = {key for code in locking_codes for key in code.categories}
-    return locked | {ticket_type.key for ticket_type in event.categories if ticket_type.needs_code}
+    return locked | {category.key for category in event.categories if category.needs_code}
 
 
 def is_over(closes_at: object, now_ms: int) -> bool:
@@ -208,7 +216,11 @@ def _steps(last: CategoryOut, previous: Mapping[str, CategoryOut]) -> tuple[Cate
 
 
 def _is_step_of(step: CategoryOut, last: CategoryOut, pool_use_counts: Counter[str]) -> bool:
-    """Whether a category is only an earlier price of another one, and not a ticket of its own."""
+    """Whether `step` is only an earlier price of `last`, and not a ticket type of its own.
+
+    It must have a fixed price, the same settings and the same pools. It may have one more pool that nothing
+    else uses, which limits the number of tickets at that price.
+    """
     if step.minimum_minor is not None or _shared_by_steps(step) != _shared_by_steps(last):
         return False
     exclusive_pools = [pool for pool in step.pools if pool not in last.pools]

@@ -1,8 +1,8 @@
-"""Lets an event's ticket and settings pages edit a whole series of recurring events.
+"""Lets the admin console's pages for one event edit a whole series of recurring events.
 
-The URL then contains the series id in place of an event id. The pages show the next regular occurrence (the
-`model`), and changes apply to it and to all later occurrences. The API calls an occurrence a `date`, and sets
-`by_hand` if it was edited individually.
+To change the price of a weekly class, the organizer opens the usual Tickets page, but with the id of the
+series in place of an event id. That page's API calls go through `SeriesAsEventApi`. Reads are answered from
+one upcoming occurrence, the model. A change is applied to the model and to all later occurrences.
 """
 
 from __future__ import annotations
@@ -38,6 +38,7 @@ SERIES_WIDE_PAGES: Final = (
     "picture",
     "branding",
 )
+"""The event pages that can edit a whole series."""
 _EDITABLE_STATUSES: Final = ("draft", "open", "closed")
 
 
@@ -64,40 +65,61 @@ class WholeSeries:
 
     @property
     def next_event(self) -> str:
-        """The id of the first date that is not over or cancelled; empty if there is none."""
+        """The event id of the first occurrence that is not over or cancelled; empty if there is none."""
         return next(
-            (date.event for date in self.upcoming if date.event and date.status in _EDITABLE_STATUSES), ""
+            (
+                occurrence.event
+                for occurrence in self.upcoming
+                if occurrence.event and occurrence.status in _EDITABLE_STATUSES
+            ),
+            "",
         )
 
     def describe(self, language: str) -> str:
         """Describe the recurrence, taking moved occurrences into account."""
-        moves = ((date.planned_at, date.starts_at) for date in self.upcoming)
+        moves = ((occurrence.planned_at, occurrence.starts_at) for occurrence in self.upcoming)
         return describe_recurrence(shift_recurrence(recurrence_of(self.series), moves), language)
 
 
 async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) -> WholeSeries:
     """Load a series and choose its model. Raises `Problem` unknown_series.
 
-    `source` is the event from which a running update copies. It already has the new settings, so it does not
-    count as individually edited.
+    While a background job copies one occurrence's settings to the others, `source` is that occurrence's event
+    id; otherwise it is empty.
     """
     series = await api.read(SeriesOut, f"/v1/series/{series_id}")
     now = f"{local_datetime(now_ms, series.time_zone):{LOCAL_TIME_FORMAT}}"
     query = {"from": now[:10], "limit": limits.PAGE_MAX_ROWS}
     upcoming = (await api.read(SeriesDatePage, f"/v1/series/{series_id}/dates", **query)).items
     # An `extra` occurrence is no longer part of the schedule.
-    editable = [date for date in upcoming if date.status in _EDITABLE_STATUSES and not date.extra]
-    # Prefer an occurrence that has not started, and then one that was not edited individually.
-    first = min(
-        editable, key=lambda date: (date.starts_at < now, date.by_hand and date.event != source), default=None
+    editable = [
+        occurrence
+        for occurrence in upcoming
+        if occurrence.status in _EDITABLE_STATUSES and not occurrence.extra
+    ]
+    # Prefer an occurrence that has not started, and then one that was not edited individually (`by_hand`).
+    # The edits of `source` do not count, because they are about to become the settings of the series.
+    model_occurrence = min(
+        editable,
+        key=lambda occurrence: (
+            occurrence.starts_at < now,
+            occurrence.by_hand and occurrence.event != source,
+        ),
+        default=None,
     )
-    model = None if first is None else await api.read(EventOut, f"/v1/events/{first.event}")
-    return WholeSeries(series, upcoming, model, now, bool(source) or are_being_created(series, upcoming))
+    model = (
+        None if model_occurrence is None else await api.read(EventOut, f"/v1/events/{model_occurrence.event}")
+    )
+    return WholeSeries(
+        series, upcoming, model, now, is_updating=bool(source) or are_being_created(series, upcoming)
+    )
 
 
 def are_being_created(series: SeriesOut, dates: Sequence[SeriesDateOut]) -> bool:
     """Return whether planned occurrences still await their events, which `series.unmade` counts."""
-    return series.unmade > 0 and any(date.status == "planned" and not date.problem for date in dates)
+    return series.unmade > 0 and any(
+        occurrence.status == "planned" and not occurrence.problem for occurrence in dates
+    )
 
 
 class SeriesAsEventApi(MemberApi):
@@ -128,6 +150,7 @@ class SeriesAsEventApi(MemberApi):
         query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Any:
+        """Send a request, and adapt the requests and responses that must cover the whole series."""
         if (method, path) == ("PATCH", self._alias_path) and isinstance(body, dict):
             await self._change_all(body, key, (headers or {}).get("if-match"))
             return await self._json("GET", path)
@@ -150,6 +173,7 @@ class SeriesAsEventApi(MemberApi):
         query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Sendable:
+        """Send a request, redirecting those about the series to the model's event."""
         if method != "GET" and path.startswith(self._alias_path) and path != f"{self._alias_path}/branding":
             raise Problem("not_found")  # it would change only one occurrence
         path = path.replace(self._alias_path, f"/v1/events/{self._model.id}")
@@ -168,15 +192,19 @@ class SeriesAsEventApi(MemberApi):
         Registrations are summed over the upcoming occurrences. A ticket type's totals come from the
         occurrence where it sold best, because that number limits how the ticket type can be changed.
         """
-        registrations, tickets = Counter[str](), list[TicketTotals]()
-        for date in self._whole_series.upcoming:
-            if date.status in _EDITABLE_STATUSES and (date.taken or date.waiting):
-                summary = await self.read(EventSummary, f"/v1/events/{date.event}/summary")
+        registrations, ticket_totals = Counter[str](), list[TicketTotals]()
+        for occurrence in self._whole_series.upcoming:
+            if occurrence.status in _EDITABLE_STATUSES and (occurrence.taken or occurrence.waiting):
+                summary = await self.read(EventSummary, f"/v1/events/{occurrence.event}/summary")
                 registrations.update(summary.registrations)
-                tickets += summary.tickets
-        tickets.sort(key=lambda totals: (totals.taken, totals.waiting))
-        fullest = {totals.category: totals for totals in tickets}
-        return {"registrations": dict(registrations), "tickets": msgspec.to_builtins([*fullest.values()])}
+                ticket_totals += summary.tickets
+        # In ascending order, each ticket type's highest totals overwrite its lower ones in the dict.
+        ticket_totals.sort(key=lambda totals: (totals.taken, totals.waiting))
+        highest_by_type = {totals.category: totals for totals in ticket_totals}
+        return {
+            "registrations": dict(registrations),
+            "tickets": msgspec.to_builtins([*highest_by_type.values()]),
+        }
 
     async def _share_branding(self) -> None:
         """Move the branding that was just saved for the model to the series."""

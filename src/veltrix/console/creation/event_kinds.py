@@ -1,8 +1,9 @@
-"""Converts the forms for appointments, performances, tours and courses into ordinary event settings.
+"""Converts the "new event" forms for appointments, performances, tours and courses into API requests.
 
-An event's kind is not stored. The function for each kind extends the common request body, and raises
-`Problem` for invalid fields. In that body, `categories` are ticket types, `pools` are the capacities they
-share, and `hall` is the seating plan.
+The API knows no kinds of events, only general settings. The creation page first builds the request body of a
+plain event, with one ticket type (in `categories`) and one capacity limit (in `pools`). The `_set_up_*`
+function of the chosen kind then edits that body, or raises `Problem` for an invalid field. "Appointments of
+15 minutes from 16:00 to 18:00", for example, becomes an event whose `programme` has eight bookable slots.
 """
 
 from __future__ import annotations
@@ -30,7 +31,9 @@ from veltrix.texts import texts
 from veltrix.web.problems import FieldFault, invalid_body
 
 NEW_HALL: Final = "new"
+"""The option of the `hall` field that creates a seating plan instead of reusing one."""
 _OVERNIGHT: Final = "overnight"
+"""The option for a course that runs without a break, and so needs no list of days."""
 _COURSE_RULES: Final = {
     "weekdays": "FREQ=DAILY;BYDAY=MO,TU,WE,TH,FR",
     "daily": "FREQ=DAILY",
@@ -42,16 +45,14 @@ _Body = dict[str, Any]
 
 
 class Blueprint(NamedTuple):
-    """The request bodies for a new event and, if it repeats, its series.
-
-    `summary` shows the organizer the resulting totals. `needs_days` is true if the days of a course are
-    chosen in the next step.
-    """
+    """The request bodies for a new event and, if it repeats, its series."""
 
     event: _Body
     summary: str = ""
+    """The totals shown to the organizer, such as "3 dates × 100 seats = 300 tickets"."""
     series: _Body | None = None
     needs_days: bool = False
+    """Whether the organizer chooses the days of a course on the next page."""
 
 
 class KindForm(Row):
@@ -98,25 +99,35 @@ def date_fields(fields: Fields) -> list[str]:
 
 
 def _set_up_appointments(form: KindForm, event: _Body) -> Blueprint:
-    """Set up appointments: one time slot per ticket or, if there are hosts, one slot with each host."""
+    """Set up appointments, optionally with several hosts.
+
+    Without hosts, a ticket is for one time slot. With hosts, such as the teachers at a parents' evening, each
+    host has a row of slots, and one ticket can book a slot with each of them.
+    """
     opens, closes = (_parse_time_field(name, form.text(name)) for name in ("time", "until"))
     period = resolve_period(form.first_day, opens, closes, form.text("time_zone"))
     minutes, slot_capacity = form.count("minutes", period.minutes), form.count("seats", limits.CAPACITY_MAX)
     slot_count = period.minutes // minutes
-    ticket = event["categories"][0]
+    ticket_type = event["categories"][0]
     language = event["title"]["default"]
     slot_settings: _Body = {"minutes": minutes, "count": slot_count, "capacity": slot_capacity}
     hosts = parse_row_titles(form.text("titles"), set())
-    total = (len(hosts) or 1) * slot_count * slot_capacity
+    appointment_count = (len(hosts) or 1) * slot_count * slot_capacity
     event |= {"starts_at": period.starts_at, "ends_at": period.ends_at, "seats_per_registration": 1}
-    event["pools"][0]["capacity"] = total
+    event["pools"][0]["capacity"] = appointment_count
     if hosts:
         # The ticket admits to nothing by itself. Each appointment with a host is an add-on to it.
-        ticket["days"] = []
+        ticket_type["days"] = []
         title = standard_text(event["languages"], "event_tickets", "appointment")
-        event["pools"].append({"key": "slots", "capacity": total})
+        event["pools"].append({"key": "slots", "capacity": appointment_count})
         event["categories"].append(
-            {"key": "slots", "title": title, "pools": ["slots"], "addon_to": [], "price": ticket["price"]}
+            {
+                "key": "slots",
+                "title": title,
+                "pools": ["slots"],
+                "addon_to": [],
+                "price": ticket_type["price"],
+            }
         )
         slot_settings |= {"categories": ["slots"], "once": True}
         event["programme"] = [
@@ -135,7 +146,9 @@ def _set_up_appointments(form: KindForm, event: _Body) -> Blueprint:
     pattern = " × ".join(filter(None, factors)) + " = {appointments}"
     return Blueprint(
         event,
-        form.summary(pattern, hosts=len(hosts), times=slot_count, places=slot_capacity, appointments=total),
+        summary=form.summary(
+            pattern, hosts=len(hosts), times=slot_count, places=slot_capacity, appointments=appointment_count
+        ),
     )
 
 
@@ -149,22 +162,31 @@ def _set_up_performances(form: KindForm, event: _Body) -> Blueprint:
         price = regular["price"] | {"amount_minor": form.amount("reduced", regular["price"]["currency"])}
         title = standard_text(event["languages"], "event_tickets", "reduced")
         event["categories"].append(regular | {"key": "reduced", "title": title, "price": price})
-    hall = form.halls.get(form.text("hall"))
+    seating_plan = form.halls.get(form.text("hall"))
     if form.text("hall") == NEW_HALL:
         row_length = form.count("row_seats", limits.ROW_CELLS_MAX)
-        hall = with_rows(None, {"rows": form.text("rows"), "seats": str(row_length)})
-    if hall:
+        seating_plan = with_rows(None, {"rows": form.text("rows"), "seats": str(row_length)})
+    if seating_plan:
         with hall_errors_at("rows"):
-            areas = parse_hall(hall).capacities
-        event |= {"hall": hall, "choose_spots": True, **_sale_by_area(event["categories"], areas)}
-        seats = sum(areas.values())
+            seats_by_area = parse_hall(seating_plan).capacities
+        event |= {
+            "hall": seating_plan,
+            "choose_spots": True,
+            **_sale_by_area(event["categories"], seats_by_area),
+        }
+        seat_count = sum(seats_by_area.values())
     else:
-        seats = form.count("seats", limits.CAPACITY_MAX)
-    dates = len(later) + 1
+        seat_count = form.count("seats", limits.CAPACITY_MAX)
+    date_count = len(later) + 1
     return Blueprint(
         event,
-        form.summary("{dates} × {seats} = {tickets}", dates=dates, seats=seats, tickets=dates * seats),
-        {"dates": [f"{start:{LOCAL_TIME_FORMAT}}" for start in later]} if later else None,
+        summary=form.summary(
+            "{dates} × {seats} = {tickets}",
+            dates=date_count,
+            seats=seat_count,
+            tickets=date_count * seat_count,
+        ),
+        series={"dates": [f"{start:{LOCAL_TIME_FORMAT}}" for start in later]} if later else None,
     )
 
 
@@ -191,7 +213,10 @@ def _sale_by_area(tickets: list[_Body], areas: Mapping[str, int]) -> _Body:
 
 
 def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
-    """Set up tours as an open-ended series. Several times on a day become entry times of one occurrence."""
+    """Set up tours as a weekly series without an end.
+
+    Tours on Saturdays at 10:00 and 14:00 become one event per Saturday, with two time slots.
+    """
     weekdays = [code for number, code in enumerate(WEEKDAY_CODES, 1) if form.text(f"weekday.{number}")]
     if not weekdays:
         raise invalid_body(FieldFault("/weekdays", "missing"))
@@ -211,17 +236,18 @@ def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
     summary = form.summary(
         "{days} × {times} = {weekly}", days=len(weekdays), times=len(times), weekly=len(weekdays) * len(times)
     )
-    return Blueprint(event, summary, {"rule": rule, "changeable_until": _REBOOKING_DEADLINE_H})
+    return Blueprint(event, summary=summary, series={"rule": rule, "changeable_until": _REBOOKING_DEADLINE_H})
 
 
 def _set_up_course(form: KindForm, event: _Body) -> Blueprint:
     """Set up a course, using the start and end times as the hours of each day."""
     if form.text("children"):
         event |= _children_course_settings(form, event["languages"])
-    # `meets` is how often the course takes place, such as daily or weekly.
     start = form.local_time("begins")
+    # `meets` is how often the course takes place, such as daily or weekly.
     rule = _COURSE_RULES.get(form.text("meets"))
     end = form.local_time("ends") if form.text("ends") else start
+    # Without a regular schedule over several days, the days cannot be generated.
     if rule is None or end.date() <= start.date():
         return Blueprint(event, needs_days=form.text("meets") != _OVERNIGHT)
     if end.time() <= start.time():
@@ -232,19 +258,19 @@ def _set_up_course(form: KindForm, event: _Body) -> Blueprint:
     if not days:
         raise invalid_body(FieldFault("/meets", "course_days"))
     event |= {"days": days, "starts_at": days[0]["starts_at"], "ends_at": days[-1]["ends_at"]}
-    return Blueprint(event, form.summary("{course_days}", course_days=len(days)))
+    return Blueprint(event, summary=form.summary("{course_days}", course_days=len(days)))
 
 
 def _children_course_settings(form: KindForm, languages: list[str]) -> _Body:
     """Return the settings of a children's course: questions for parents, and an optional sibling discount."""
-    kinds: dict[str, _Body] = {
+    question_settings: dict[str, _Body] = {
         "born": {"kind": "date", "scope": "seat", "max_age": limits.ADULT_MIN_AGE - 1},
         "phone": {"kind": "phone"},
         "guardian": {"kind": "consent"},
     }
     questions = [
-        {"key": key, "label": standard_text(languages, "event_questions", key), "required": True, **kind}
-        for key, kind in kinds.items()
+        {"key": key, "label": standard_text(languages, "event_questions", key), "required": True, **options}
+        for key, options in question_settings.items()
     ]
     settings = {"attendee_names": True, "form": {"questions": questions}}
     if form.text("siblings"):
@@ -265,8 +291,10 @@ def _programme_item(start: time, title: object, **slot_settings: object) -> _Bod
 
 def _entry_item(event: _Body, start: time, **slot_settings: object) -> _Body:
     """Return a programme item whose time slots are entry times for all of the event's ticket types."""
-    tickets = [ticket["key"] for ticket in event["categories"]]
-    return _programme_item(start, event["title"], key=f"at-{start:%H%M}", categories=tickets, **slot_settings)
+    type_keys = [ticket_type["key"] for ticket_type in event["categories"]]
+    return _programme_item(
+        start, event["title"], key=f"at-{start:%H%M}", categories=type_keys, **slot_settings
+    )
 
 
 class EventKind(NamedTuple):

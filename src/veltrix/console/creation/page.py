@@ -1,7 +1,9 @@
-"""The page that creates an event: a short form for each kind of event, with a preview beside it.
+"""The admin console's page for creating an event: a short form with a preview beside it.
 
-The unfinished form is autosaved through `/v1/drafts`. Submitting it creates an event in the status `draft`,
-which is not yet on sale.
+The organizer picks a kind of event, such as a single event or weekly tours, and fills in that kind's form.
+While the organizer types, the fields are autosaved as a draft, which is not an event yet. On submission, they
+are converted into a `Blueprint`: the API request bodies for the event and, if it repeats, its series. The
+event is created with its sale not yet open, and the draft is deleted.
 """
 
 from __future__ import annotations
@@ -81,10 +83,10 @@ class NewEventPages:
     @console_page("GET", "/events/new", "newEvent", Scope.WRITE)
     async def new(self, visitor: Visitor) -> HttpResponse:
         """Show the form for a new event, either empty or restored from a saved draft."""
-        draft = visitor.query.get("draft", "")
-        if re.fullmatch(_DRAFT_ID_PATTERN, draft):
-            draft_fields = (await visitor.api.read(DraftOut, f"/v1/drafts/{draft}")).fields
-            return await self._form(visitor, draft_fields | {"draft": draft})
+        draft_id = visitor.query.get("draft", "")
+        if re.fullmatch(_DRAFT_ID_PATTERN, draft_id):
+            draft_fields = (await visitor.api.read(DraftOut, f"/v1/drafts/{draft_id}")).fields
+            return await self._form(visitor, draft_fields | {"draft": draft_id})
         chosen = {"kind": visitor.query.get("kind", FREE_PRESET)}
         return await self._form(
             visitor, await _default_fields(visitor) | EVENT_KINDS[_kind_of(chosen)].initial | chosen
@@ -93,13 +95,13 @@ class NewEventPages:
     @console_form("/drafts", "saveDraft", Scope.WRITE)
     async def save_draft(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Autosave the form. The button `later` also leaves the page, and `discard` deletes the draft."""
-        draft = fields.get("draft", "")
-        if not re.fullmatch(_DRAFT_ID_PATTERN, draft):
+        draft_id = fields.get("draft", "")
+        if not re.fullmatch(_DRAFT_ID_PATTERN, draft_id):
             raise Problem("not_found")
         if "discard" in fields:
-            await visitor.api.delete(f"/v1/drafts/{draft}")
+            await visitor.api.delete(f"/v1/drafts/{draft_id}")
             return visitor.redirect("/console", "deleted")
-        await _save_draft(visitor, draft, fields)
+        await _save_draft(visitor, draft_id, fields)
         return visitor.redirect("/console", "draft_saved") if "later" in fields else HttpResponse(204)
 
     @console_form("/events/new/preview", "newEventPreview", Scope.WRITE)
@@ -109,7 +111,7 @@ class NewEventPages:
 
     @console_form("/events/new", "createEvent", Scope.WRITE)
     async def create(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Create the draft event. The `look` (preview) and `add_date` buttons only redisplay the form."""
+        """Create the event. The `look` (preview) and `add_date` buttons only redisplay the form."""
         fields = _expand_payment_methods(convert_legacy_form(fields))
         if "look" in fields:
             return await self._form(visitor, fields)
@@ -120,7 +122,6 @@ class NewEventPages:
             return await self._form(visitor, fields, invalid_body(), faults)
         language_fields = {f"language.{tag}": "1" for tag in visitor.request.branding.languages}
         try:
-            # The blueprint holds the request bodies for the event and, if it repeats, its series.
             blueprint = _blueprint(language_fields | fields, await _halls(visitor, fields), self._now())
             response = await _create_blueprint(visitor, blueprint, fields)
         except Problem as problem:
@@ -157,6 +158,7 @@ class NewEventPages:
         problem: Problem | None = None,
         faults: Mapping[str, str] | None = None,
     ) -> HttpResponse:
+        """Render the form with these values, and a preview of as much as they already describe."""
         fields = _expand_payment_methods(convert_legacy_form(fields))
         fields["pay"] = " ".join(filter(fields.get, PAYMENT_METHOD_FIELDS))
         fields.setdefault("draft", visitor.new_key())
@@ -194,6 +196,7 @@ def _kind_of(fields: Fields) -> str:
 
 
 async def _halls(visitor: Visitor, fields: Fields) -> list[SavedHall]:
+    """Return the seating plans that can be reused. Only the form for performances offers them."""
     return await saved_halls(visitor) if _kind_of(fields) == "performances" else []
 
 
@@ -208,7 +211,7 @@ def _blueprint(fields: Fields, halls: list[SavedHall], now: datetime) -> Bluepri
 
 
 async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fields) -> HttpResponse:
-    """Create the draft and its series, and lead to the next step. Raises `Problem`."""
+    """Create the event and its series, and redirect to the next step. Raises `Problem`."""
     event_id = await _create_with_newest_rules(visitor, blueprint.event, fields)
     if blueprint.needs_days:
         return visitor.redirect(f"/console/events/{event_id}/days/plan")
@@ -218,7 +221,7 @@ async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fiel
     try:
         series = await visitor.api.call(SeriesOut, "POST", "/v1/series", body, key=fields.get("key", ""))
     except Problem as problem:
-        if problem.code == "invalid_body":  # the corrected form creates another draft
+        if problem.code == "invalid_body":  # the corrected form creates another event
             await visitor.api.delete(f"/v1/events/{event_id}")
         raise
     return visitor.redirect(f"/console/series/{series.id}", "created")
@@ -235,28 +238,28 @@ class PreviewCard(NamedTuple):
 
 def _build_preview_card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> PreviewCard:
     fmt = visitor.fmt
-    words = visitor.text["new_event"]
+    labels = visitor.text["new_event"]
     when = ""
     with suppress(ValueError, OverflowError):
         when = fmt.when(event["starts_at"], "UTC", event["ends_at"], short=True)
-    seats = event["pools"][0]["capacity"]
+    capacity = event["pools"][0]["capacity"]
     details = [
         when,
         fields.get("venue", ""),
         visitor.text["settings"]["is_online"] if "join_url" in event else "",
-        words["seat_count"].format(count=seats)
-        if isinstance(seats, int) and len(event["pools"]) == 1
+        labels["seat_count"].format(count=capacity)
+        if isinstance(capacity, int) and len(event["pools"]) == 1
         else "",
     ]
     prices = [
         (
-            localize_text(ticket["title"], visitor),
-            fmt.price(ticket["price"]["amount_minor"], ticket["price"]["currency"]),
+            localize_text(ticket_type["title"], visitor),
+            fmt.price(ticket_type["price"]["amount_minor"], ticket_type["price"]["currency"]),
         )
-        for ticket in event["categories"]
-        if "addon_to" not in ticket
-        and isinstance(ticket["price"]["amount_minor"], int)
-        and ticket["price"]["currency"] in CURRENCIES
+        for ticket_type in event["categories"]
+        if "addon_to" not in ticket_type
+        and isinstance(ticket_type["price"]["amount_minor"], int)
+        and ticket_type["price"]["currency"] in CURRENCIES
     ]
     cover = Markup(cover_svg(fields["kind"], visitor.request.branding.colour))  # noqa: S704 - it has no user text
     return PreviewCard(
@@ -268,10 +271,10 @@ def _build_preview_card(visitor: Visitor, fields: Fields, event: dict[str, Any])
 
 
 def _unpaid_limit(body: dict[str, Any], fields: Fields) -> dict[str, int]:
-    """Return relaxed limits on unpaid tickets if payment is only possible at the door.
+    """Return relaxed limits on unpaid tickets if payment is only possible at the door, and else no overrides.
 
-    All tickets are then unpaid until the event, and one person must still be able to order for a school
-    class.
+    To prevent hoarding, one mailbox may hold only a few unpaid tickets, and one IP network only a percentage
+    of the capacity. With payment at the door all tickets are unpaid, so both limits must fit a school class.
     """
     seats = body["pools"][0]["capacity"]
     if [way for way in PAYMENT_METHOD_FIELDS if fields.get(way)] != ["at_door"] or not isinstance(seats, int):
@@ -302,36 +305,41 @@ async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fiel
     return await create(visitor, body, key)
 
 
-def _payment_method_options(words: Mapping[str, Any]) -> list[tuple[str, str]]:
+def _payment_method_options(labels: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Return the options of the `pay` field: each payment method, followed by their combinations."""
     choices = (
-        ways
+        methods
         for count in range(len(PAYMENT_METHOD_FIELDS))
-        for ways in combinations(PAYMENT_METHOD_FIELDS, count + 1)
+        for methods in combinations(PAYMENT_METHOD_FIELDS, count + 1)
     )
-    return [(" ".join(ways), " + ".join(words[way] for way in ways)) for ways in choices]
+    return [(" ".join(methods), " + ".join(labels[method] for method in methods)) for methods in choices]
 
 
 def _expand_payment_methods(fields: Fields) -> Fields:
     """Expand the space-separated `pay` field into one field per payment method."""
-    return fields | {way: "1" for way in PAYMENT_METHOD_FIELDS if way in fields.get("pay", "").split()}
+    return fields | {
+        method: "1" for method in PAYMENT_METHOD_FIELDS if method in fields.get("pay", "").split()
+    }
 
 
 def errors_by_field(faults: Mapping[str, str], fields: Fields) -> dict[str, str]:
-    """Map errors from JSON pointers to form fields. Errors without a field get the empty key."""
+    """Map the API's errors from JSON pointers to form fields, by the longest known prefix.
+
+    An error at `/pools/0/capacity` is shown at the field `seats`. Errors without a field get the empty key.
+    """
     form_names = {name: name for name in (*fields, "weekdays")}
-    field_of = form_names | {
+    field_by_pointer = form_names | {
         pointer: name for pointer, name in _FIELD_BY_POINTER.items() if name in form_names
     }
     if fields.get("reduced"):
-        field_of["categories/1"] = "reduced"
-    by_name = {}
+        field_by_pointer["categories/1"] = "reduced"
+    errors = {}
     for pointer, text in faults.items():
         name = pointer.strip("/")
-        while name and name not in field_of:
+        while name and name not in field_by_pointer:
             name = name.rpartition("/")[0]
-        by_name[field_of.get(name, "")] = text
-    return by_name
+        errors[field_by_pointer.get(name, "")] = text
+    return errors
 
 
 async def _default_fields(visitor: Visitor) -> Fields:
@@ -343,14 +351,16 @@ async def _default_fields(visitor: Visitor) -> Fields:
     fields = {"time_zone": "Europe/Berlin", "currency": "EUR"}
     fields["account_holder"] = visitor.request.branding.name
     for event in events:
-        if tickets := [ticket for ticket in event.categories if ticket.price.amount_minor]:
-            rate_bp = round(max(ticket.tax_percent for ticket in tickets) * 100)
-            fields |= {"currency": tickets[0].price.currency, "tax_bp": str(rate_bp)}
+        if paid_types := [ticket_type for ticket_type in event.categories if ticket_type.price.amount_minor]:
+            vat_basis_points = round(max(ticket_type.tax_percent for ticket_type in paid_types) * 100)
+            fields |= {"currency": paid_types[0].price.currency, "tax_bp": str(vat_basis_points)}
             break
     payments = [event.payment for event in events if event.payment]
     if account := next((payment.transfer for payment in payments if payment.transfer), None):
         fields |= {name: getattr(account, name) for name in ACCOUNT_FIELDS}
-    return fields | {way: "1" for way in PAYMENT_METHOD_FIELDS if payments and getattr(payments[0], way)}
+    return fields | {
+        method: "1" for method in PAYMENT_METHOD_FIELDS if payments and getattr(payments[0], method)
+    }
 
 
 async def _save_draft(visitor: Visitor, draft: str, fields: Fields) -> None:

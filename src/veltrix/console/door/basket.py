@@ -1,7 +1,8 @@
-"""Parses the box office form into the tickets on offer, the selection and its price.
+"""The basket of the box office page, where a cashier sells tickets at the door.
 
-Each ticket type has the fields `n.KEY` (quantity) and `slot.KEY` (time slot). `wish.N` is the seat chosen for
-ticket N, and `spots.N` the suggested one. `quoted` is the selection for which the page last showed a total.
+The server keeps no basket between requests: each submission of the form is parsed into a new `Basket`. If the
+cashier enters two adults (`n.adult=2`), the page comes back with the total and, for reserved seating, two
+suggested seats. The next submission either changes the selection or sells it, using `Basket.order`.
 """
 
 from __future__ import annotations
@@ -29,33 +30,35 @@ from veltrix.schemas.group_tickets import with_whole_groups
 
 
 class Offer(NamedTuple):
-    """A ticket type on sale. `free` is the quantity available, including later price steps."""
+    """A ticket type on sale."""
 
     category: TicketType
     free: int
+    """How many tickets are available, including those at later prices."""
     slots: list[Slot]
+    """The time slots that can still be booked, if the ticket type has any."""
 
 
 class Basket:
-    """The state of the box office form.
-
-    `offers` are the ticket types on sale, `seats` the selected tickets, and `quote` their price. On a ticket,
-    `category` is the key of the ticket type, and `spot` is the reserved seat.
-    """
+    """The ticket types on sale (`offers`), the selected tickets (`seats`) and their price (`quote`)."""
 
     def __init__(
         self, view: EventView, fields: Mapping[str, str], rights: DoorRights, list_key: str, now_ms: int
     ) -> None:
-        """Parse the form's `fields`. `list_key` is the check-in list selected on the device, or empty."""
+        """Parse the form's `fields`.
+
+        A check-in list defines which tickets an entrance admits. `rights` has the lists that the cashier's
+        device may use, and `list_key` is the list that the cashier has selected, or empty.
+        """
         spec = view.event.spec
-        free = {pool.key: pool.free for pool in view.pools}
+        free_by_pool = {pool.key: pool.free for pool in view.pools}
         self._fields, self._spec = fields, spec
         self.offers: list[Offer] = []
         for ticket_type in spec.categories:
             # Keep a selected ticket type that is no longer on sale, so that the whole order is refused
             # instead of being sold in part.
             if ticket_type.hidden or not (
-                is_sold_now(spec, ticket_type, now_ms, free) or self._count(ticket_type)
+                is_sold_now(spec, ticket_type, now_ms, free_by_pool) or self._count(ticket_type)
             ):
                 continue
             steps = price_steps(spec, ticket_type.key)
@@ -63,7 +66,8 @@ class Basket:
             # Each price step, such as early bird or regular, is limited by its fullest capacity pool. The
             # step with the most room determines how many tickets can be sold.
             available = max(
-                min((free.get(pool, 0) for pool in step.pools), default=limits.CAPACITY_MAX) for step in steps
+                min((free_by_pool.get(pool, 0) for pool in step.pools), default=limits.CAPACITY_MAX)
+                for step in steps
             )
             upcoming_slots = [
                 slot
@@ -73,9 +77,9 @@ class Basket:
             available = min(available, sum(map(view.free_in, upcoming_slots))) if slots else available
             self.offers.append(
                 Offer(
-                    prorated(spec, ticket_type, now_ms),
-                    max(0, available) // ticket_type.seat_count,
-                    upcoming_slots,
+                    category=prorated(spec, ticket_type, now_ms),
+                    free=max(0, available) // ticket_type.seat_count,
+                    slots=upcoming_slots,
                 )
             )
         # A device sells only tickets that it may also check in.
@@ -92,7 +96,7 @@ class Basket:
             TicketChoice(ticket.category, tuple(addon.category for addon in ticket.addons))
             for ticket in self.seats
         ]
-        self.quote = quote(spec, choices, now_ms, free)
+        self.quote = quote(spec, choices, now_ms, free_by_pool)
 
     @property
     def selection(self) -> str:
@@ -101,31 +105,37 @@ class Basket:
 
     @property
     def was_quoted(self) -> bool:
+        """Whether the selection is still the one for which the page last showed a total and seats."""
         return self._fields.get("quoted") == self.selection
 
     def suggest_seats(self, occupancy: Occupancy) -> None:
-        """Fill in the seats that automatic seat assignment would give the tickets now."""
+        """Set each ticket's reserved seat (`spot`) to the one that automatic assignment would give it now."""
         hall = occupancy.hall
         # The (ticket index, price area) of each ticket that needs a reserved seat.
         seated_tickets = [
-            (line.ticket, pool) for line in self.quote.lines if (pool := hall.pool_of(line.category))
+            (line.ticket, area) for line in self.quote.lines if (area := hall.pool_of(line.category))
         ]
-        pools = [pool for _, pool in seated_tickets]
-        if not pools or any(occupancy.free_in(pool) < count for pool, count in Counter(pools).items()):
+        areas = [area for _, area in seated_tickets]
+        if not areas or any(occupancy.free_in(area) < count for area, count in Counter(areas).items()):
             return
         requested = self.order()
-        requested_seats = [requested[ticket].spot for ticket, _ in seated_tickets]
+        requested_seats = [requested[index].spot for index, _ in seated_tickets]
         # For each seat, the index of the first seat of its group ticket.
         group_starts = group_start_indexes(
-            self._spec, (requested[ticket].category for ticket, _ in seated_tickets)
+            self._spec, (requested[index].category for index, _ in seated_tickets)
         )
-        for (ticket, _), key in zip(
-            seated_tickets, occupancy.choose(pools, requested_seats, group_ids=group_starts), strict=True
+        for (index, _), seat in zip(
+            seated_tickets, occupancy.choose(areas, requested_seats, group_ids=group_starts), strict=True
         ):
-            self.seats[ticket].spot = key
+            self.seats[index].spot = seat
 
     def order(self) -> list[DoorSeatIn]:
-        """Return the tickets with their quoted seats, so that a resubmitted form yields the same order."""
+        """Return the tickets to sell, each with its seat.
+
+        A seat that the cashier picked on the map (`wish.N`) comes first. Otherwise the seat that the page
+        suggested (`spots.N`) is kept while the selection is unchanged, so a resubmitted form is the same
+        order.
+        """
         quoted_fields = self._fields if self.was_quoted else {}
         return [
             replace(ticket, spot=self._fields.get(f"wish.{index}") or quoted_fields.get(f"spots.{index}"))
@@ -133,6 +143,7 @@ class Basket:
         ]
 
     def map_tickets(self, language: str) -> list[MapTicket]:
+        """Return the tickets that have a reserved seat, for the seat map."""
         titles = {ticket_type.key: ticket_type.title.best(language) for ticket_type, _, _ in self.offers}
         return [
             MapTicket(f"wish.{index}", titles[ticket.category], ticket.spot)
@@ -146,9 +157,12 @@ class Basket:
         return min(count or 0, limits.SEATS_PER_REGISTRATION_MAX + 1)
 
     def _selected_tickets(self) -> list[DoorSeatIn]:
-        """Build the selected tickets and distribute the add-ons among them.
+        """Build the selected tickets, and then attach the add-ons to them.
 
         The API validates the result later.
+
+        The form has only quantities, so add-ons are dealt out in turn: with two tickets and three drinks, the
+        first ticket gets two drinks and the second gets one.
         """
         tickets: list[DoorSeatIn] = []
         for ticket_type, _, _ in sorted(self.offers, key=lambda offer: offer.category.addon_to is not None):
