@@ -1,11 +1,13 @@
-"""The in-memory state against which commands are decided.
+"""The in-memory copy of the database (the ledger), against which commands are accepted or refused.
 
-The state is a partial working copy of the ledger, the database of events and registrations. Before a batch of
-commands is decided, `collect_needs` determines what to load. Each decision produces facts (recorded state
-changes), which `evolve` applies to the copy in place. After a failed batch, the copy is discarded and
-reloaded.
+Commands are decided in batches, and only the data that they need is loaded. For a cancellation:
 
-In field names, `seat` usually means a ticket, `spot` a reserved seat, and `category` a ticket type.
+1. `collect_needs` names the event and the registration, which the caller loads into `PartitionState`.
+2. The rules accept the command and return a fact: a record that contains the cancelled registration.
+3. `evolve` applies the fact. It subtracts the old registration from all counters, and adds the new one.
+4. The caller writes what has `changed` to the ledger. If the batch fails, the copy is discarded.
+
+`Registration.seats` lists tickets and add-ons. `UNSET` marks an optional part that a registration lacks.
 """
 
 from __future__ import annotations
@@ -76,7 +78,7 @@ class Pool:
 
 
 class _FreeSeats(dict[str, int]):
-    """Free seats by pool. Slots are looked up lazily, because an event may have thousands."""
+    """Free seats by pool. Each time slot is a pool too, but is read lazily, as there may be thousands."""
 
     pools: dict[str, Pool]
 
@@ -101,7 +103,11 @@ class EventState:
     next_seat: int = 1
     """The next unused ticket number."""
     code_uses: dict[str, int] = field(default_factory=dict)
-    """Use counts of access codes and invitations. It also stores the values behind `counters`."""
+    """Use counts of access codes and invitations.
+
+    `counters` keeps its values here too, under keys of its own, because every database backend already stores
+    this mapping.
+    """
     waiting: WaitlistQueue = field(default_factory=WaitlistQueue)
     registrations: dict[str, Registration | None] = field(default_factory=dict)
     """Registrations by id that the batch uses or that are always loaded (see `stays_loaded`).
@@ -123,14 +129,15 @@ class EventState:
     is_waitlist_checked: bool = False
     """Whether the waitlist needs no check until a seat becomes free or the event changes."""
     unpaid: Counter[str] = field(default_factory=Counter)
-    """Unpaid ticket counts by mailbox hash and network hash.
+    """Unpaid tickets by the hash of the buyer's mailbox or IP network, so that nobody can hoard seats.
 
-    The ledger stores only the total, and recounts them when it loads the event.
+    The ledger stores only the total, and recounts the tickets when it loads the event.
     """
     entries: Entries = field(default_factory=Entries)
-    """The draw entries, which are complete only while the event has a pending draw."""
+    """The entries of the ticket lottery (draw). They are complete only while a draw is pending."""
     occupancy: Occupancy | None = field(default=None, compare=False)
     """The taken reserved seats, or None without a seating plan."""
+    # Caches of `need_of`, `always_offers` and `locked`, which are cleared when the event changes.
     _needs: dict[tuple[str, ...], PoolDemand] = field(default_factory=dict)
     _always_offered: dict[tuple[str, ...], bool] = field(default_factory=dict)
     _locked: frozenset[str] | None = None
@@ -141,7 +148,7 @@ class EventState:
         self.lapses = Lapses(self.event.spec)
 
     def first_lapsed(self, now_ms: int) -> Registration | None:
-        """Return the next order with a waitlisted ticket whose days or slot are over or cancelled."""
+        """Return the next registration with a waitlisted ticket whose days or slot are over or cancelled."""
         return self.lapses.first_lapsed(self.registrations, now_ms)
 
     @property
@@ -172,6 +179,7 @@ class EventState:
 
     @property
     def has_slots(self) -> bool:
+        """Whether the event has time slots. Each slot adds a pool to those that the organizer defined."""
         return len(self.pools) > len(self.event.spec.pools)
 
     def person(self, person: str) -> Person:
@@ -183,9 +191,9 @@ class EventState:
         return holdings
 
     def need_of(self, kinds: tuple[str, ...]) -> PoolDemand:
-        """Return the seats of each pool that tickets of these kinds (`Ticket.kind`) need.
+        """Return how many seats of each pool these tickets need; see the function `need_of`.
 
-        The result is cached, because most orders in a sales rush ask for the same tickets.
+        The result is cached, because most registrations in a sales rush ask for the same tickets.
         """
         need = self._needs.get(kinds)
         if need is None:
@@ -203,9 +211,9 @@ class EventState:
             spec = self.event.spec
             offered = 1 <= len(categories) <= spec.seats_per_registration and all(
                 ticket_type is not None
-                and ticket_type.window is None
+                and ticket_type.window is None  # no sales period of its own
                 and ticket_type.addon_to is None
-                and ticket_type.admits == 1
+                and ticket_type.admits == 1  # neither a group ticket nor a donation
                 for ticket_type in map(spec.ticket_type, categories)
             )
             offered = self._always_offered[categories] = offered and not spec.has_day_tickets
@@ -229,7 +237,7 @@ class EventState:
                 _update_addon_waitlist(self, registration, ticket, +1)
 
     def add_entries(self, registrations: list[Registration]) -> None:
-        """Add the entries among these registrations from the ledger."""
+        """Load the draw entries of these registrations, and keep the registrations that await the draw."""
         for registration in registrations:
             if registration.entry is not UNSET:
                 is_undecided = registration.status is RegistrationStatus.ENTERED
@@ -245,6 +253,7 @@ class EventState:
         origin = registration.origin
         if origin is UNSET or not (tickets := sign * unpaid_tickets(registration)):
             return 0
+        # A buyer who has confirmed their address by mail no longer counts against their network.
         for key in (origin.mailbox,) if origin.verified else (origin.network, origin.mailbox):
             self.unpaid[key] += tickets
             if not self.unpaid[key]:
@@ -265,13 +274,18 @@ class EventState:
 
 @dataclass(slots=True)
 class PartitionState:
-    """The loaded state of one log partition. A None value means that the key is known not to exist."""
+    """The loaded state of the events whose commands share one partition of the command log.
+
+    In `events` and `slugs`, None means that the ledger has no such event. A missing key is not loaded yet.
+    """
 
     partition: int
     generation: int = 0
+    """A counter that rises when the command log is replaced by another."""
     next_offset: int = 0
     log_time_ms: int = 0
     rules_version: int = 1
+    """The version of the business rules in force. Replaying old commands must give the same results."""
     next_seq: int = 1
     """The sequence number of the next fact."""
     events: dict[str, EventState | None] = field(default_factory=dict)
@@ -331,11 +345,14 @@ def stays_loaded(registration: Registration) -> bool:
 
 
 def need_of(spec: EventSpec, kinds: tuple[str, ...]) -> PoolDemand:
-    """How many seats of each pool tickets of these kinds need."""
+    """Return how many seats of each pool these tickets need, such as `(("hall", 2), ("vip", 1))`.
+
+    `kinds` has one item for each ticket: the key of its type, combined with that of its time slot, if any.
+    """
     counts: dict[str, int] = {}
-    for key, slot in map(split_ticket_kind_key, kinds):
-        ticket_type = spec.ticket_type(key)
-        assert ticket_type is not None, f"a decided seat names category {key!r}, which must exist"
+    for type_key, slot in map(split_ticket_kind_key, kinds):
+        ticket_type = spec.ticket_type(type_key)
+        assert ticket_type is not None, f"a decided seat names category {type_key!r}, which must exist"
         for pool in (*ticket_type.pools, slot) if slot else ticket_type.pools:
             counts[pool] = counts.get(pool, 0) + 1
     return tuple(sorted(counts.items()))
@@ -352,6 +369,7 @@ def evolve(state: PartitionState, fact: Fact) -> None:
         elif fact.reason == Refusal.NETWORK_UNPAID or (
             fact.reason == Refusal.MAILBOX_UNPAID and state.rules_version >= Fix.COUNT_MAILBOX_REFUSALS.since
         ):
+            # Of the refused registrations, only those with too many unpaid tickets are counted.
             state.changed[fact.event] = _count_unpaid_refusal(state, fact.registration)
     elif fact.event_after is not None:
         state.changed[fact.event] = _put_event(state, fact.event_after)
@@ -373,6 +391,11 @@ def _count_unpaid_refusal(state: PartitionState, refused: Registration) -> Event
 
 
 def _apply_restore(state: PartitionState, fact: Fact) -> EventState:
+    """Skip the numbers that may have been issued between a backup and its restore.
+
+    People may still have those lost tickets, whose codes must not match new ones. Ticket numbers resume at
+    `fact.seat`. Holder versions, which tell a ticket's codes apart after transfers, resume at a new floor.
+    """
     event = state.events[fact.event]
     assert event is not None
     assert fact.seat is not None
@@ -439,16 +462,19 @@ def put_registration(event: EventState, new: Registration) -> None:
 def _put_entry(event: EventState, old: Registration | None, new: Registration) -> None:
     """Update the draw's counters after a change to a registration's draw entry."""
     assert new.entry is not UNSET
-    before = UNSET if old is None else old.entry
-    was_listed = before is not UNSET and before.listed
+    old_entry = UNSET if old is None else old.entry
+    was_listed = old_entry is not UNSET and old_entry.listed
     event.counters.listed_entries += new.entry.listed - was_listed
-    if before and new.entry.removal and new.entry.removal is not before.removal:
+    if old_entry and new.entry.removal and new.entry.removal is not old_entry.removal:
         event.counters.count_removal(new.entry.removal)
     if was_listed and new.status is RegistrationStatus.UNVERIFIED:
+        # The entrant corrected their address. Each mailbox may enter only once, so the old one stays reserved
+        # until the new one is confirmed.
         event.counters.hold_mailbox(new.entry.mailbox)
-    elif old and before and old.status is RegistrationStatus.UNVERIFIED and new.status is not old.status:
-        event.counters.release_mailbox(before.mailbox)
-    if before is not UNSET and before.place is None and new.entry.place and new.status in SEATED:
+    elif old and old_entry and old.status is RegistrationStatus.UNVERIFIED and new.status is not old.status:
+        event.counters.release_mailbox(old_entry.mailbox)
+    if old_entry is not UNSET and old_entry.place is None and new.entry.place and new.status in SEATED:
+        # The entry has just been drawn and has won seats. `place` is its rank in the draw.
         event.counters.last_seated_place = new.entry.place
     if event.event.has_pending_draw:
         event.entries.put(new.id, new.entry, is_undecided=new.status is RegistrationStatus.ENTERED)
@@ -460,11 +486,14 @@ def _update_counters(event: EventState, registration: Registration, sign: int) -
     if registration.invitation is not UNSET and registration.uses_invitation:
         count_invitation(event.code_uses, registration.invitation, sign)
     if status not in ACTIVE:
+        # Tickets that moved to another date of a series still use up their codes at this event.
         for name in codes_of_rebooked(registration):
             count_use(event.code_uses, name, sign)
         return
     if registration.origin is not UNSET and (unpaid := event.count_unpaid(registration, sign)):
         event.counters.unpaid_tickets += unpaid
+    # Collect the tickets and add-ons that get their seats together. A waitlisted add-on queues by itself,
+    # once its registration has seats.
     kinds: list[str] = []
     ticket_count = 0
     for ticket in registration.seats:
@@ -500,7 +529,7 @@ def _count_by_status(
     elif status is RegistrationStatus.APPLIED:
         event.counters.open_applications += sign
     elif status is RegistrationStatus.ENTERED:
-        return
+        return  # a draw entry neither has seats nor is on the waitlist
     elif sign > 0:
         event.waiting.add(registration.id, registration.arrival, event.need_of(kinds))
     else:

@@ -1,11 +1,15 @@
-"""Computes statements: all the money totals that pages, mails, the API and exports show.
+"""Computes statements: the money totals that pages, mails, the API and exports show.
 
-A statement covers a registration, its current holder, or an order (one buyer's charges, which may span
-registrations). These differ once a ticket has been transferred to another person. The totals come from each
-registration's account, which allocates money to a `Pot`: a price, a cancellation fee, a refund that is owed
-or being sent, or an amount whose refund is still undecided.
+A registration's account lists charges (prices and cancellation fees) and funds. Funds are the parts of a
+payment, each in the `Pot` that says what the money is for. Suppose that Ann pays 100 for two tickets and
+cancels one for a fee of 10. Her payment is split into 50 in `PRICE`, 10 in `FEE` and 40 in `OWED`, and her
+statement shows a total of 60, 100 paid and 40 refundable.
 
-The `if_…` functions preview the effect of a change. Fields named `seat` and `seats` refer to tickets.
+An account identifies each person by the id of their order. If Ann transfers her ticket to Ben,
+`account.order` becomes Ben's, but she stays the payer. The organizer, the holder and the buyer therefore get
+different statements. The `if_…` functions preview a change on a copy of the registration.
+
+Amounts are in minor units, such as cents. `seats` are tickets, and `seat` is a ticket number.
 """
 
 from __future__ import annotations
@@ -66,10 +70,13 @@ class PaymentLine:
     held_minor: int = 0
     """The part of the payment that has not been refunded."""
     undecided_minor: int = 0
+    """The part that the organizer has yet to either keep as a fee or refund."""
     owed_minor: int = 0
+    """The part that must be refunded."""
     failed_minor: int = 0
     """The part of `owed_minor` whose refund has failed."""
     sending_minor: int = 0
+    """The part that a bank or payment provider has been told to refund."""
     refunded_minor: int = 0
 
     @property
@@ -106,7 +113,7 @@ class Statement:
     arrivals: list[ReceivedPayment]
     """The payments recorded for these registrations, even if the money has since moved to others."""
     own_minor: int = 0
-    """The amount that the statement's reader paid for any order, including refunded money."""
+    """The amount paid by the person whose statement this is, for any order, including refunded money."""
     others_minor: int = 0
     """The amount that other people paid towards these charges, including refunded money."""
     charged_back_minor: int = 0
@@ -164,9 +171,7 @@ class Statement:
 
     @property
     def returnable_minor(self) -> int:
-        """The amount that a full refund for a cancelled event would pay out; 0 if all of it is already
-        owed.
-        """
+        """What a full refund for a cancelled event would pay out; 0 if all of that is already owed."""
         returnable_minor = self.paid_minor - self.sending_minor - self.fee_minor
         return returnable_minor if returnable_minor > self.owed_minor else 0
 
@@ -187,7 +192,10 @@ class Statement:
 
 
 _Selection = Callable[[Account, Pot, str, str, str], bool]
-"""Whether a charge or money belongs on a statement, by its account, pot, order, payer and recipient."""
+"""A filter `(account, pot, order, payer, recipient)` that says whether an amount belongs on a statement.
+
+The last three are order ids: of who is charged, who paid, and who would get a refund.
+"""
 
 
 def statement_of(event: Event, registration: Registration) -> Statement:
@@ -199,9 +207,9 @@ def without_test_money(event: Event, registration: Registration, statement: Stat
     """Return the registration's statement without test payments, as overviews count it."""
     if registration.account is UNSET or not registration.account.test_payments:
         return statement
-    booked = copy(registration)
-    booked.account = registration.account.without_test_payments()
-    return statement_of(event, booked)
+    real = copy(registration)
+    real.account = registration.account.without_test_payments()
+    return statement_of(event, real)
 
 
 def statement_of_all(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
@@ -242,20 +250,21 @@ def refunds_previous_holder(event: Event, registration: Registration) -> bool:
     if not account.payments:
         return False
     ticket_numbers = {ticket.number for ticket in registration.seats if not ticket.is_of_former_holder}
-    parts = [funds for funds in account.funds if funds.pot in (Pot.UNDECIDED, *_PENDING_REFUND_POTS)]
-    parts += [part for refund in account.refunds for part in refund.parts]
-    refunded = {part.payment for part in parts if part.seat in ticket_numbers}
+    refund_parts = [funds for funds in account.funds if funds.pot in (Pot.UNDECIDED, *_PENDING_REFUND_POTS)]
+    refund_parts += [part for refund in account.refunds for part in refund.parts]
+    refunded_payment_ids = {part.payment for part in refund_parts if part.seat in ticket_numbers}
     return any(
-        payment.id in refunded and refund_recipient(registration, account, payment) != account.order
+        payment.id in refunded_payment_ids
+        and refund_recipient(registration, account, payment) != account.order
         for payment in account.payments
     )
 
 
 def recorded_amounts(registration: Registration) -> tuple[int, int]:
     """Return the stored total and paid amount, ignoring a later cancellation of the event."""
-    account, payment = registration.account, registration.payment
+    account, balance = registration.account, registration.payment
     total_minor = registration.total_minor() if account is UNSET else account.total_minor()
-    return total_minor, 0 if payment is UNSET else payment.paid_minor
+    return total_minor, 0 if balance is UNSET else balance.paid_minor
 
 
 def unpaid_minor(event: Event, registration: Registration, numbers: Set[int]) -> int:
@@ -269,13 +278,14 @@ def unpaid_minor(event: Event, registration: Registration, numbers: Set[int]) ->
 
 
 def payable_minor(registration: Registration) -> int:
-    """Return the unpaid amount for a registration that is seated, waitlisted or expired; otherwise 0."""
+    """Return what is missing to pay for the tickets, also if the registration is waitlisted or expired."""
     if registration.status in SEATED:
         price_minor = registration.total_minor()
     elif registration.status in (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED):
         price_minor = sum(ticket.price_minor for ticket in registration.active_tickets())
     else:
         return 0
+    # Spendable money is what was paid, less what is being refunded or is owed to previous holders.
     return max(0, price_minor - registration.spendable_minor())
 
 
@@ -304,13 +314,17 @@ def _add_registration(
 ) -> None:
     """Add one registration's charges, payments, refunds and disputes to the statement."""
     account = account_of(event.spec, registration)
+    # Older releases did not store promised refunds. Settling a copy moves them from undecided to owed.
     is_undecided_by_old_rules = registration.account is UNSET and account.funds_minor(Pot.UNDECIDED)
     if is_undecided_by_old_rules and unrecorded_promises(event.spec, registration):
         registration = _settled_copy(event, registration)
         account = account_of(event.spec, registration)
     lines = {
         payment.id: PaymentLine(
-            registration.id, payment, payment.payer != account.order, _refund_source(registration, payment)
+            registration.id,
+            payment,
+            by_previous_holder=payment.payer != account.order,
+            refund_source=_refund_source(registration, payment),
         )
         for payment in account.payments
     }
@@ -318,7 +332,7 @@ def _add_registration(
     def is_included(funds: Funds, pot: Pot) -> bool:
         if belongs is None:
             return True
-        if pot is Pot.FEE:
+        if pot is Pot.FEE:  # a fee is shown to the person who was charged, whoever paid it
             return belongs(account, pot, funds.order, funds.order, funds.order)
         payment = lines[funds.payment].payment
         return belongs(
@@ -335,7 +349,7 @@ def _add_registration(
             _add_funds(lines[funds.payment], funds)
             if funds.pot in _PENDING_REFUND_POTS and _has_undecided_fee(registration, funds.seat):
                 statement.promised_minor += funds.amount_minor
-    for refund in account.refunds:
+    for refund in account.refunds:  # refunds and chargebacks are shown to the same person as owed money
         if parts := [part for part in refund.parts if is_included(part, Pot.OWED)]:
             statement.refunds.append(replace_fields(refund, parts=tuple(parts)))
         for part in parts if refund.status is RefundStatus.SENT else ():
@@ -360,6 +374,7 @@ def _add_registration(
 def _add_payments(
     statement: Statement, account: Account, lines: Iterable[PaymentLine], belongs: _Selection | None
 ) -> None:
+    """Add the payment lines, and sum what the statement's person paid and what others paid."""
     received = Counter[str]()
     refunded_parts = (
         part for refund in account.refunds if refund.status is RefundStatus.SENT for part in refund.parts
@@ -370,9 +385,11 @@ def _add_payments(
     for line in lines:
         payment = line.payment
         payer = line.payment.payer
+        # A line is empty if none of the payment's money was selected for this statement.
         if line.held_minor or line.refunded_minor:
             statement.payments.append(line)
         if belongs is None or belongs(account, Pot.OWED, "", payer, payer):
+            # The payment is the person's own, because money owed to its payer would be on this statement.
             statement.own_minor += received[payment.id]
             if payment.arrived_minor:
                 statement.arrivals.append(payment)
@@ -399,6 +416,7 @@ def _add_funds(line: PaymentLine, funds: Funds) -> None:
         line.sending_minor += funds.amount_minor
     elif funds.pot is Pot.OWED:
         line.owed_minor += funds.amount_minor
+        # Owed money carries a refund id only if that refund has failed.
         line.failed_minor += funds.amount_minor if funds.refund else 0
 
 
@@ -412,8 +430,8 @@ def if_cancelled(event: Event, registration: Registration, numbers: Set[int], no
         after.seats = tuple(
             replace(ticket, active=False) if ticket.number in numbers else ticket for ticket in after.seats
         )
-    charged = waive_fees_for_cancelled_times(event, registration, after, numbers)
-    charge_cancellation_fees(event, registration, after, charged, now_ms)
+    numbers_with_fee = waive_fees_for_cancelled_times(event, registration, after, numbers)
+    charge_cancellation_fees(event, registration, after, numbers_with_fee, now_ms)
     settle(event, after)
     return after
 
@@ -427,7 +445,12 @@ def if_decided(
     from_day: str = "",
     unused: bool = False,
 ) -> Registration:
-    """The registration as it would be after this decision of the organizer; see `ReturnMoney`."""
+    """Return the registration as it would be after the organizer decides on a refund.
+
+    By default, cancelled tickets are refunded; `keep` retains their money instead. `percent` refunds a share
+    of the current tickets. For a cancelled event, `from_day` and `unused` limit the refund to the days from
+    that day on, or to unused tickets.
+    """
     after = _settled_copy(event, registration)
     apply_decision(
         event,
@@ -491,6 +514,7 @@ def if_moved(
     """
     registration = _with_day_refunds(event, registration)
     tickets = {other.number: other for other in registration.seats}
+    # A group ticket changes through its first member. An add-on uses the discount code of its ticket.
     item = tickets[item.part_of or item.number]
     ticket = registration.group_of(tickets[item.addon.ticket])[0] if item.addon else item
     moved = reprice_ticket(event, registration, item, target, ticket_code_at(event.spec, ticket, now_ms))
@@ -505,7 +529,7 @@ def if_moved(
 def if_withdrawn(
     event: Event, registration: Registration, now_ms: int, admitted: tuple[str, ...]
 ) -> Registration:
-    """The registration as it would be after a withdrawal from the purchase of its passes; see `Withdraw`."""
+    """Return the registration as it would be if the buyer withdrew from buying its multi-visit passes."""
     after = _settled_copy(event, registration)
     after.status = RegistrationStatus.CANCELLED
     apply_withdrawal(event.spec, after, now_ms, admitted)
@@ -530,7 +554,7 @@ def _with_day_refunds(event: Event, registration: Registration) -> Registration:
 
 
 def _settled_copy(event: Event, registration: Registration) -> Registration:
-    """Return a copy of the registration with an up-to-date account, which a preview may modify."""
+    """Return a copy that a preview may modify, settled so that its charges and funds match its tickets."""
     draft = copy(registration)
     open_account(event.spec, registration, draft)
     settle(event, draft)

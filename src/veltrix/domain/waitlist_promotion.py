@@ -1,14 +1,14 @@
 """Decides who gets free seats, who is promoted from the waitlist, and how long unpaid seats are held.
 
 A party (the tickets of one registration) gets all its seats or none. Its `need` lists the seats that it takes
-from each pool, a capacity that ticket types share: for example, `(("hall", 2), ("vip", 1))`. A pool is
-"short" for a party if it has fewer free seats than the party needs.
+from each pool of capacity, such as `(("hall", 2), ("vip", 1))`.
 
-Suppose that one seat is free, and a party of two is waiting. With a strict waitlist, a single newcomer must
-queue behind that party. Otherwise the newcomer gets the seat.
+Suppose that a party of two is waiting and the hall has one free seat, so the pool is "short" for that party.
+With a strict waitlist, a single newcomer must queue behind the party. Otherwise the newcomer gets the seat.
 
-The waitlist has one queue for each distinct need, and `event.waiting.lines()` yields the (need, queue) pairs.
-A queue's entries are (arrival number, waitlist key), and its first entry is called its head.
+Parties with the same need wait in one queue; `event.waiting.lines()` yields each need with its queue. If the
+first party (the head) does not fit, nobody in its queue does, so only heads are compared. A head is a pair of
+arrival number (lower is earlier) and key, which names a registration or one of its add-ons.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from veltrix.domain.state import EventState
 from veltrix.domain.waitlist import PoolDemand, split_key
 
 _Readmit = Callable[[Registration], object]
-"""A callback that reprices a party before its promotion. If given, add-ons are promoted with the party."""
+"""Updates a party just before its promotion: drops tickets whose time has passed, and reprices the rest."""
 
 
 def can_seat(event: EventState, need: PoolDemand) -> bool:
@@ -48,7 +48,7 @@ def can_seat(event: EventState, need: PoolDemand) -> bool:
 
 
 def wins_seats(event: EventState, need: PoolDemand, arrival: int) -> bool:
-    """Return whether a draw entry gets the seats in `need`, whatever the waitlist mode.
+    """Return whether an entry of the ticket lottery (draw) gets its seats, whatever the waitlist mode.
 
     The seats must be free, and no earlier party that also fits may be waiting for one of the same pools.
     """
@@ -103,10 +103,9 @@ def counted_pools(pools_of_each_type: Iterable[Collection[str]]) -> Iterator[str
 def must_queue(event: EventState, need: PoolDemand, free: Mapping[str, int] | None = None) -> bool:
     """Return whether a new party must queue instead of taking free seats.
 
-    It must queue if a closed draw still reserves the seats, or if a waiting party that shares a pool is ready
-    for promotion (one decision promotes only a limited number). With a strict waitlist, it must also queue if
-    a shared pool is short for a waiting party. `free` overrides the event's free seats.
+    `free` replaces the event's current counts of free seats.
     """
+    # Once a draw has closed, its pools are reserved for the winners.
     if (draw := event.event.draw) is not None and draw.reserves(need):
         return True
     if not event.waiting.parties or not event.waiting.waits_for(need):
@@ -123,6 +122,8 @@ def must_queue(event: EventState, need: PoolDemand, free: Mapping[str, int] | No
     competing = [other_need for other_need in heads if any(pool in pools for pool, _ in other_need)]
     if strict and any(_is_short(other_need, pools, free) for other_need in competing):
         return True
+    # One command promotes only a limited number of parties, so a party may still wait although it fits. That
+    # party comes first, unless a strict waitlist holds it back behind an earlier one.
     return any(
         has_room(free, other_need)
         and not (strict and _parties_ahead(heads, other_need, heads[other_need][0], free))
@@ -185,7 +186,8 @@ def hold_s(
 def first_hold_s(event: EventState, registration: Registration, *, promoted: bool = False) -> int | None:
     """Return the hold duration of a newly seated registration, or None if it needs no hold.
 
-    A provisional registration, which exceeds its network's limit of unpaid tickets, is held only briefly.
+    A registration is provisional if its IP network already has too many unpaid tickets. It is then held only
+    briefly, so that nobody can hoard seats.
     """
     ttl_s = hold_s(event, registration, promoted=promoted)
     if not is_provisional(registration) or registration.total_minor() <= registration.spendable_minor():
@@ -195,9 +197,9 @@ def first_hold_s(event: EventState, registration: Registration, *, promoted: boo
 
 
 def _is_arranged(registration: Registration) -> bool:
-    """Whether the order has a payment arrangement, such as "pay later", which exempts it from holds.
+    """Whether the registration has a payment arrangement, such as "pay later", which exempts it from holds.
 
-    Only the first ticket is checked, so that tickets added later cannot make the order expire.
+    Only the first ticket is checked, so that tickets added later cannot make the registration expire.
     """
     return bool(registration.seats) and registration.seats[0].arranged is not UNSET
 
@@ -229,41 +231,39 @@ def _is_paid_later(ticket: Ticket) -> bool:
 def promotions(
     event: EventState, now_ms: int, most: int, *, offering: bool, readmit: _Readmit | None = None
 ) -> list[Fact]:
-    """Return the facts that promote up to `most` waitlisted parties and add-ons, in order of arrival.
-
-    A party gets all its seats or none. More promotions may be due once these facts are applied.
+    """Return the changes (facts) that promote up to `most` parties and add-ons, in order of arrival.
 
     `offering` means that seats have just become free, so any party that fits may take them. Otherwise a
     strict waitlist promotes a party only if none of its pools is short for an earlier party, so that joining
-    the waitlist is no way to jump the queue. Each fact lists the earlier parties that were skipped, with the
-    pool that was short for them.
+    the waitlist is no way to jump the queue. With `readmit`, a party's add-ons are promoted together with it.
+    More promotions may be due once the caller has applied the facts.
     """
     if not event.waiting.parties or not _may_promote(event, now_ms):
         return []
     fitting = _fitting_needs(event, now_ms)
     if not fitting:
         return []
-    keeps_order = not offering and _is_strict(event)
+    forbids_overtaking = not offering and _is_strict(event)
     free = event.free_seats()
     queues = {need: iter(queue) for need, queue in event.waiting.lines()}
     heads = {need: next(queue) for need, queue in queues.items()}
     facts: list[Fact] = []
-    updated_orders: dict[str, Registration] = {}
+    updated_by_id: dict[str, Registration] = {}  # a second add-on must build on the first one's result
     while len(facts) < most:
         fitting = [need for need in fitting if need in heads and has_room(free, need)]
         candidates = [
             (heads[need], need)
             for need in fitting
-            if not (keeps_order and _parties_ahead(heads, need, heads[need][0], free))
+            if not (forbids_overtaking and _parties_ahead(heads, need, heads[need][0], free))
         ]
         if not candidates:
             break
         (arrival, chosen_key), need = min(candidates)
-        registration_id, addon = split_key(chosen_key)
-        waiting = updated_orders.get(registration_id) or event.registrations[registration_id]
+        registration_id, addon = split_key(chosen_key)  # the add-on's number, or None for a whole party
+        waiting = updated_by_id.get(registration_id) or event.registrations[registration_id]
         assert waiting is not None, "every waiting registration is loaded"
         if tickets_on_cancelled_days(event.event.spec, waiting):
-            fitting.remove(need)  # skip this group until a background job cancels these tickets
+            fitting.remove(need)  # skip this queue until a background job cancels these tickets
             continue
         skipped = _describe_skipped(_parties_ahead(heads, need, arrival, free), free)
         take_seats(free, need)
@@ -273,16 +273,19 @@ def promotions(
         else:
             heads[need] = next_head
         if addon is None:
-            kind, after = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
+            kind, promoted = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
             if readmit:
-                readmit(after)
-                after.seats = tuple(_with_available_addons(event, after, heads, free))
-            give_seats(event, after, now_ms)
+                readmit(promoted)
+                promoted.seats = tuple(_with_available_addons(event, promoted, heads, free))
+            give_seats(event, promoted, now_ms)
         else:
-            kind, after = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
-            updated_orders[registration_id] = after
-        facts.append(Fact(kind, event.event.id, event.event.organizer, after, seat=addon, skipped=skipped))
-        if addon is None and after.waits():
+            kind, promoted = (
+                FactKind.ADDON_PROMOTED,
+                _with_promoted_addon(event, waiting, addon, now_ms),
+            )
+            updated_by_id[registration_id] = promoted
+        facts.append(Fact(kind, event.event.id, event.event.organizer, promoted, seat=addon, skipped=skipped))
+        if addon is None and promoted.waits():
             break  # its add-ons must join the waitlist first, in order of arrival
     return facts
 
@@ -298,13 +301,17 @@ def _with_available_addons(
     for ticket in party.seats:
         if ticket.active and ticket.addon and not ticket.has_place and ticket.addon.arrival == party.arrival:
             need = event.need_of((ticket.kind,))
-            claimed = {
+            awaited_pools = {
                 pool
                 for other_need, head in heads.items()
                 if head[0] < party.arrival
                 for pool, _ in other_need
             }
-            if has_room(free, need) and claimed.isdisjoint(dict(need)) and not (draw and draw.reserves(need)):
+            if (
+                has_room(free, need)
+                and awaited_pools.isdisjoint(dict(need))
+                and not (draw and draw.reserves(need))
+            ):
                 take_seats(free, need)
                 yield replace(ticket, addon=replace(ticket.addon, status=AddOnStatus.GIVEN))
                 continue
@@ -321,6 +328,7 @@ def _fitting_needs(event: EventState, now_ms: int) -> list[PoolDemand]:
 
 
 def _has_begun(event: EventState, need: PoolDemand, now_ms: int) -> bool:
+    """Whether the need includes a time slot that has begun. Each slot is a pool with the slot's key."""
     slots = (find_slot(event.event.spec, pool) for pool, _ in need)
     return any(slot.starts_ms <= now_ms for slot in slots if slot)
 
@@ -336,9 +344,10 @@ def _may_promote(event: EventState, now_ms: int) -> bool:
 
 
 def give_seats(event: EventState, after: Registration, now_ms: int, *, has_waited: bool = True) -> None:
-    """Hold or confirm a registration whose tickets fit.
+    """Hold or confirm the registration `after` in place. Its tickets must fit.
 
-    A new registration in a booking of several occurrences is always held until all of them have seats.
+    A booking buys several dates of a series at once, with one registration each. A new registration of a
+    booking is held even if nothing is due, until all the dates have seats.
     """
     if has_waited:  # a new registration begins as confirmed
         after.status = RegistrationStatus.CONFIRMED
@@ -390,7 +399,9 @@ def _with_promoted_addon(
 def _parties_ahead(
     heads: dict[PoolDemand, tuple[int, str]], need: PoolDemand, arrival: int, free: Mapping[str, int]
 ) -> list[tuple[int, str, PoolDemand]]:
-    """Return the earlier parties, among the first of each need, for which a pool in `need` is short."""
+    """Return (arrival, key, need) of each head that came before `arrival` and lacks seats in a shared
+    pool.
+    """
     pools = {pool for pool, _ in need}
     return [
         (*head, other_need)
@@ -400,6 +411,7 @@ def _parties_ahead(
 
 
 def _describe_skipped(ahead: list[tuple[int, str, PoolDemand]], free: dict[str, int]) -> tuple[Skipped, ...]:
+    """Record which earlier parties a promotion skipped, each with a pool that was short for it."""
     skipped: list[Skipped] = []
     for _, key, need in sorted(ahead)[: limits.SKIPPED_SHOWN]:
         pool, count = next((pool, count) for pool, count in need if free[pool] < count)

@@ -1,10 +1,13 @@
-"""Door access for helpers: an invitation link turns a phone into a check-in device for one event.
+"""Lets helpers check people in with their own phones, without an account.
 
-A helper opens the link and enters a name. The organizer sees every device and can revoke each one. Links and
-devices are encrypted records; their ids are hashes of secrets that only the helpers have.
+The organizer creates a link for an event, or for all occurrences of a series (a repeating event). A helper
+opens the link and enters a name, and the phone becomes a device with a secret of its own. The organizer can
+revoke each device, or a link with all its devices. A team member needs no link: their device works as long as
+their login session and their check-in permission.
 
-A link stays valid when the member who created it leaves. A device that a member opens without a link ends
-with that member's session or check-in permission.
+By default, a link "follows" its event: it expires six hours after the end, even if the event is rescheduled.
+So the expiry (`value.until_ms`) is recomputed when the link is read. It differs from the time at which the
+stored record is deleted (`document.expires_ms`). Records are encrypted, and found by a hash of the secret.
 """
 
 from __future__ import annotations
@@ -47,6 +50,7 @@ DOOR_DEVICE_PREFIX: Final = "dev_"
 _SECRET_BYTES: Final = 24
 # How long a link stays valid after its event ends, by default.
 _VALID_AFTER_EVENT_MS: Final = 6 * 3_600_000
+# How long a conflict is stored, and how long the record of a device or link may outlast its expiry.
 _RETENTION_MS: Final = 30 * limits.DAY_MS
 # The minimum interval between updates of a device's last-seen time.
 _LAST_SEEN_INTERVAL_MS: Final = 60_000
@@ -197,8 +201,7 @@ class DoorDevices:
 
 
 class DoorAccess:
-    """Stores links, devices and offline conflicts, authenticates devices, and serves the organizer's
-    operations on them."""
+    """Manages links, devices and offline conflicts for the organizer, and authenticates devices."""
 
     def __init__(
         self,
@@ -232,14 +235,14 @@ class DoorAccess:
         problems=("unknown_event",),
     )
     async def list_doors(self, cached_event: CachedEvent) -> DoorsOut:
-        organizer, event = cached_event.event.organizer, cached_event.event.id
+        organizer, event_id = cached_event.event.organizer, cached_event.event.id
         links = await self._unexpired_links(
-            await self.links.page(organizer, limits.PAGE_MAX_ROWS, event=event)
+            await self.links.page(organizer, limits.PAGE_MAX_ROWS, event=event_id)
         )
-        devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
+        devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event_id)
         for device in devices:
             await self._refresh_device_expiry(device)
-        conflicts = await self.conflicts.page(organizer, limits.DOOR_CONFLICTS_SHOWN, event=event)
+        conflicts = await self.conflicts.page(organizer, limits.DOOR_CONFLICTS_SHOWN, event=event_id)
         device_names = {device.id: device.value.name for device in devices}
         attendee_names = await self._attendee_names({conflict.value.registration for conflict in conflicts})
         return DoorsOut(
@@ -285,18 +288,22 @@ class DoorAccess:
     ) -> Created[DoorLinkOut]:
         event = cached_event.event
         now_ms = self._ports.clock.now_ms()
-        series = event.spec.series.id if body.all_dates and event.spec.series else ""
-        dates = await self.dates_of(event.organizer, series)
-        if not all(key.can_access_event(date.event) for date in dates):
+        series_id = event.spec.series.id if body.all_dates and event.spec.series else ""
+        occurrences = await self.dates_of(event.organizer, series_id)
+        if not all(key.can_access_event(occurrence.event) for occurrence in occurrences):
             raise Problem("unknown_event")
-        last_date_offset_ms = (
-            instant_ms(dates[-1].starts, event.spec.time_zone) - event.spec.starts_ms() if dates else 0
+        # A link for a series lasts until the last occurrence ends, which is assumed to be as long as this
+        # one.
+        to_last_occurrence_ms = (
+            instant_ms(occurrences[-1].starts, event.spec.time_zone) - event.spec.starts_ms()
+            if occurrences
+            else 0
         )
         until_ms = _validated_expiry_ms(
             body,
             cached_event,
             now_ms,
-            extended_to_last_slot(event.spec).ends_ms() + max(last_date_offset_ms, 0),
+            extended_to_last_slot(event.spec).ends_ms() + max(to_last_occurrence_ms, 0),
         )
         existing = await self._unexpired_links(
             await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
@@ -308,8 +315,15 @@ class DoorAccess:
             raise Problem("too_many_doors", params={"most": limits.DOOR_LINKS_MAX})
         creator = await self._actors.name(key.id)
         link = DoorLink(
-            body.label, body.lists, until_ms, secret, creator, series, follows_event=body.expires_at is None
+            body.label,
+            body.lists,
+            until_ms,
+            secret,
+            made_by=creator,
+            series=series_id,
+            follows_event=body.expires_at is None,
         )
+        # Both rights are granted if the request leaves them out.
         link.may_sell, link.may_refund = body.may_sell is not False, body.may_refund is not False
         record = self.links.new(
             event.organizer,
@@ -342,11 +356,11 @@ class DoorAccess:
     )
     async def remove(self, door_id: str, cached_event: CachedEvent) -> None:
         """Revoke one device, or delete a link and revoke all its devices."""
-        organizer, event = cached_event.event.organizer, cached_event.event.id
-        devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
+        organizer, event_id = cached_event.event.organizer, cached_event.event.id
+        devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event_id)
         link = await self.links.get(organizer, door_id) if door_id.startswith(DOOR_LINK_PREFIX) else None
         affected = [device for device in devices if door_id in (device.id, device.value.link)]
-        if not affected and (link is None or link.document.event != event):
+        if not affected and (link is None or link.document.event != event_id):
             raise Problem("unknown_door")
         if link is not None:
             await self.links.remove(organizer, door_id)
@@ -356,16 +370,19 @@ class DoorAccess:
     async def dates_of(self, organizer: str, series_id: str) -> list[Occurrence]:
         """Return a series' occurrences, earliest first. Cancelled ones are included, to allow refunds."""
         series = await self._series.get_cached(organizer, series_id) if series_id else None
-        dates = [date for date in series.dates if date.event] if series else []
-        return sorted(dates, key=lambda date: date.starts)
+        occurrences = [occurrence for occurrence in series.dates if occurrence.event] if series else []
+        return sorted(occurrences, key=lambda occurrence: occurrence.starts)
 
     async def find_link(self, cached_event: CachedEvent, secret: str) -> Record[DoorLink] | None:
         """The link with this secret, while it is valid."""
         link = await self.links.get(cached_event.event.organizer, _hashed_id(DOOR_LINK_PREFIX, secret))
         if link is None:
             return None
-        dates = await self.dates_of(link.document.organizer, link.value.series)
-        if cached_event.event.id not in (link.document.event, *(date.event for date in dates)):
+        occurrences = await self.dates_of(link.document.organizer, link.value.series)
+        if cached_event.event.id not in (
+            link.document.event,
+            *(occurrence.event for occurrence in occurrences),
+        ):
             return None
         return link if await self._unexpired_links([link]) else None
 
@@ -377,6 +394,7 @@ class DoorAccess:
                 event = (await self._event_cache.find(link.document.event)).event
                 if _follows_event(link.value, event):
                     link.value.until_ms = await self._current_expiry_ms(link, event)
+                    # The event was postponed so far that the record would be deleted while still valid.
                     if link.document.expires_ms < link.value.until_ms:
                         await self.extend_link_retention(event, link.value.until_ms)
             if link.value.until_ms > self._ports.clock.now_ms():
@@ -384,12 +402,16 @@ class DoorAccess:
         return valid
 
     async def _current_expiry_ms(self, link: Record[DoorLink], event: Event) -> int:
-        """Return a link's expiry by its event's current time. Dates added to a series later do not count."""
+        """Return the link's expiry according to the current times of its event or series.
+
+        An occurrence counts with its actual start (`starts`), but only if its planned start (`at`) precedes
+        the stored expiry. So postponing an occurrence extends the link, but prolonging the series does not.
+        """
         spec = extended_to_last_slot(event.spec)
         ends_ms = [
-            instant_ms(date.starts, spec.time_zone) + spec.ends_ms() - spec.starts_ms()
-            for date in await self.dates_of(event.organizer, link.value.series)
-            if instant_ms(date.at, spec.time_zone) < link.value.until_ms
+            instant_ms(occurrence.starts, spec.time_zone) + spec.ends_ms() - spec.starts_ms()
+            for occurrence in await self.dates_of(event.organizer, link.value.series)
+            if instant_ms(occurrence.at, spec.time_zone) < link.value.until_ms
         ]
         return max(link.document.created_ms, spec.ends_ms(), *ends_ms) + _VALID_AFTER_EVENT_MS
 
@@ -401,12 +423,15 @@ class DoorAccess:
 
     async def links_following_event(self, event: Event) -> list[Record[DoorLink]]:
         """The links whose expiry follows this event, including those for its series."""
-        series = event.spec.series.id if event.spec.series else None
-        links = await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event="" if series else event.id)
+        series_id = event.spec.series.id if event.spec.series else None
+        # A series' link is stored under the occurrence for which it was created, so search all events ("").
+        links = await self.links.page(
+            event.organizer, limits.PAGE_MAX_ROWS, event="" if series_id else event.id
+        )
         return [
             link
             for link in links
-            if (link.document.event == event.id or link.value.series == series)
+            if (link.document.event == event.id or link.value.series == series_id)
             and _follows_event(link.value, event)
         ]
 
@@ -416,6 +441,7 @@ class DoorAccess:
         Retention is never shortened, so the call is harmless if the event is then not rescheduled.
         """
         for link in await self.links_following_event(event):
+            # For an older link, this was inferred from the event's end, which fails once the event moves.
             link.value.follows_event = True
             await self.links.change(
                 link, link.value, expires_ms=max(link.document.expires_ms, ends_ms + _RETENTION_MS)
@@ -451,8 +477,8 @@ class DoorAccess:
         of_series: bool = False,
     ) -> str:
         """Store a new device of a link or session; returns its secret. Raises `Problem`."""
-        organizer, event = cached_event.event.organizer, cached_event.event.id
-        existing = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
+        organizer, event_id = cached_event.event.organizer, cached_event.event.id
+        existing = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event_id)
         if len(existing) == limits.DOOR_DEVICES_MAX:
             raise Problem("too_many_doors", params={"most": limits.DOOR_DEVICES_MAX})
         secret = self._new_secret()
@@ -463,7 +489,7 @@ class DoorAccess:
             until_ms,
             link,
             browser[: limits.TEXT_MAX_CHARS],
-            now_ms,
+            seen_ms=now_ms,
             session=session,
             of_series=of_series,
         )
@@ -473,23 +499,21 @@ class DoorAccess:
             _hashed_id(DOOR_DEVICE_PREFIX, secret),
             device,
             now_ms,
-            event=event,
+            event=event_id,
             expires_ms=until_ms + _RETENTION_MS,
         )
         await self.devices.add(record)
         return secret
 
     async def bind_to_session(self, device: Record[DoorDevice], session: str) -> None:
-        """Make a member's own device end with this session. Devices that joined through a link are
-        unchanged."""
+        """Make a member's own device end with this session. A device that used a link is unchanged."""
         if not device.value.link and device.value.session != session:
             await self.devices.change(device, msgspec.structs.replace(device.value, session=session))
 
     async def _has_ended(self, device: Record[DoorDevice]) -> bool:
-        """Whether a device was revoked, or belongs to a member who signed out or may no longer check tickets
-        in."""
+        """Whether the device was revoked, or its member has signed out or may no longer check tickets in."""
         if device.value.of_series and not await self.links.get(device.document.organizer, device.value.link):
-            return True  # revoking the link marks only the devices of its own date
+            return True  # deleting a link sets `revoked` only on the devices of one occurrence
         if device.value.revoked or not device.value.session:
             return device.value.revoked
         key = await self._actors.session_key(device.value.session)
@@ -501,8 +525,9 @@ class DoorAccess:
         )
 
     async def authenticate_device(self, cached_event: CachedEvent, secret: str) -> Record[DoorDevice] | None:
-        """The device with this secret, unless it has ended or expired. Updates its last-seen time at most
-        once a minute."""
+        """Return the device with this secret, unless it has ended or expired, and update its last-seen
+        time.
+        """
         device = (
             await self.devices.get(cached_event.event.organizer, _hashed_id(DOOR_DEVICE_PREFIX, secret))
             if secret
@@ -521,7 +546,7 @@ class DoorAccess:
         return device
 
     async def rights(self, key: ApiKey) -> DoorRights:
-        """Return the caller's box office rights. A helper's device inherits the rights of its link."""
+        """Return the caller's box office rights: those of its link for a helper's device, otherwise all."""
         device = (
             await self.devices.get(key.organizer, key.id) if key.id.startswith(DOOR_DEVICE_PREFIX) else None
         )
@@ -569,12 +594,12 @@ class DoorAccess:
 
     def _link_out(self, link: Record[DoorLink]) -> DoorLinkOut:
         value = link.value
-        event = link.document.event
-        url = f"{self._settings.current.base_url}/door/{event}/join/{value.secret}"
+        event_id = link.document.event
+        url = f"{self._settings.current.base_url}/door/{event_id}/join/{value.secret}"
         until = format_timestamp(value.until_ms)
         return DoorLinkOut(
             link.id,
-            event,
+            event_id,
             value.label,
             value.lists,
             until,
@@ -592,6 +617,7 @@ class DoorAccess:
 def _follows_event(link: DoorLink, event: Event) -> bool:
     """Whether the link's expiry moves with its event. Older links do so if they have the default expiry."""
     if link.follows_event is None:
+        # `extended_from_ms` is the event's end before it was extended to cover later time slots.
         return link.until_ms - _VALID_AFTER_EVENT_MS in (event.spec.ends_ms(), event.moves.extended_from_ms)
     return link.follows_event
 

@@ -1,7 +1,11 @@
 """Records a cash or card payment at the door, or reverses one: POST /v1/events/{event}/door-payments.
 
-The command id is derived from the device's `scan_id`, so a device that was offline can safely send a payment
-again.
+A guest arrives with an unpaid registration, and a helper takes the money and records it on a phone. A guest
+who booked several occurrences of a series has one registration for each. With `all_dates`, one cash payment
+is split among the registrations of that booking.
+
+The phone gives each payment a `scan_id`, from which the command's id is derived. It can therefore send a
+payment again after losing its network: if a decision is stored under that id, the request is a retry.
 """
 
 from __future__ import annotations
@@ -121,14 +125,15 @@ class DoorPaymentOperations:
         commands = DoorCommands(self._submitter, request, cached_event, _ROUTE, body.scan_id)
         if body.all_dates:
             return await self._record_for_booking(commands, registration, body)
-        # A retry skips the amount check, because its first attempt has already changed the balance.
+        # Two cases skip the amount check: an offline phone has already taken the money, and a retry's first
+        # attempt has already changed the balance.
         if not (body.offline or _is_amount_allowed(event, registration, body)) and (
             await self._queries.decision(commands.command_id("scan")) is None
         ):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
-        amount_minor = -body.amount_minor if body.undo else body.amount_minor
+        signed_minor = -body.amount_minor if body.undo else body.amount_minor
         command_type = ReversePayment if body.undo else RecordPayment
-        payment = command_type(
+        command = command_type(
             registration.id,
             registration.person,
             body.amount_minor,
@@ -136,11 +141,13 @@ class DoorPaymentOperations:
             device=await commands.device(),
         )
         # Schedule any background checks that the command needs, such as for a refund, before submitting it.
-        await self._submitter.announcer.announce(event.organizer, registration, payment)
-        # The fingerprint omits `offline`, because a phone that lost its network retries the same payment with
-        # that flag set. It covers the signed amount, and `terminal` only for a card payment.
-        content = fingerprint_content((_ROUTE, registration.id, str(amount_minor)), body.terminal or None)
-        decided = await commands.submit("scan", payment, content)
+        await self._submitter.announcer.announce(event.organizer, registration, command)
+        # A retry must match its first attempt in these values. `offline` is left out, because a phone that
+        # lost its network retries the same payment with that flag set.
+        retry_content = fingerprint_content(
+            (_ROUTE, registration.id, str(signed_minor)), body.terminal or None
+        )
+        decided = await commands.submit("scan", command, retry_content)
         updated = registration_after(decided) or registration
         return json_response(_payment_out(event, updated), headers=[REPLAYED] if decided.replayed else [])
 
@@ -149,11 +156,13 @@ class DoorPaymentOperations:
         rights = await self._access.rights(key)
         if rights.may_refund and rights.covers_sold_tickets(event.spec, registration, registration.tickets()):
             return True
+        # Find the devices that recorded this registration's payments, oldest first. Each change in the
+        # history lists its movements of money as `entries`.
         cashiers = [
-            numbered.fact.device
-            async for decision, numbered in history_of(self._queries, event.id, registration.person)
-            if numbered and decision.subject == registration.id
-            if any(row.kind is EntryKind.PAYMENT for row in numbered.fact.entries)
+            change.fact.device
+            async for decision, change in history_of(self._queries, event.id, registration.person)
+            if change and decision.subject == registration.id
+            if any(entry.kind is EntryKind.PAYMENT for entry in change.fact.entries)
         ]
         return not cashiers or cashiers[-1] in (key.id, None)  # rules before version 12 store no device
 
@@ -166,10 +175,10 @@ class DoorPaymentOperations:
         request, cached_event = commands.request, commands.cached_event
         terms = cached_event.event.spec.payment
         idempotency_key = f"scan {body.scan_id}"
-        amount_minor = -body.amount_minor if body.undo else body.amount_minor
+        signed_minor = -body.amount_minor if body.undo else body.amount_minor
         payment = SharedPayment(
             "recordDoorPayment",
-            amount_minor,
+            signed_minor,
             source=MoneySource.AT_DOOR,
             undo=body.undo,
             device=await commands.device(),
@@ -180,8 +189,8 @@ class DoorPaymentOperations:
         if not body.offline and not is_retry:
             occurrences = await self._booking_actions.booking_lookup.occurrences_of(registration)
             max_minor = total_reversible_cash(occurrences) if body.undo else total_amount_due(occurrences)
-            offered = body.undo or (terms is not None and terms.cash_at_door)
-            if not offered or max_minor < body.amount_minor:
+            is_allowed = body.undo or (terms is not None and terms.cash_at_door)
+            if not is_allowed or max_minor < body.amount_minor:
                 raise Problem(Refusal.PAYMENT_REFUSED.value)
         try:
             await self._booking_actions.pay(request.organizer_key, registration, payment, idempotency_key)
@@ -202,6 +211,7 @@ def _is_amount_allowed(event: Event, registration: Registration, body: DoorPayme
     """Whether this amount can be accepted now or, with `undo`, reversed."""
     statement = statement_of(event, registration)
     if body.undo:
+        # Only the newest payment can be reversed, up to the part that has not been refunded (`held_minor`).
         last_payment = statement.reversible
         return (
             last_payment is not None

@@ -1,9 +1,9 @@
 """Checks a ticket in, or undoes a check-in: POST /v1/events/{event}/check-ins.
 
-This module verifies the ticket code's signature and submits a `CheckIn` command, for which the domain rules
-decide whether the ticket is admitted. The command id is derived from the scanner's `scan_id`, which makes
-retries idempotent. `seat` is the ticket number, and `holder` is the version of the ticket code, which
-increases with each transfer.
+A ticket's QR code is a signed claim of two numbers: the ticket number (`seat` in the API) and the holder
+version (`holder`). The version rises when the ticket is given to somebody else, which invalidates the old
+code. This module verifies the signature and submits a `CheckIn` command. The business rules then decide
+whether the ticket is admitted, and a refusal comes back as a `Problem`.
 """
 
 from __future__ import annotations
@@ -100,27 +100,28 @@ class CheckInOperations:
     ) -> JsonResponse[CheckedIn]:
         scanned_at_ms = _validate_scan(body, cached_event)
         claim = await self._verify_ticket(request, cached_event, body)
-        # The scan identifies the request, whichever scanner or key sends it.
+        # A command id is decided only once. This one depends on `scan_id` but not on the caller, so a retry
+        # counts as the same scan even if another scanner sends it.
         event = cached_event.event
         scan_command_id = command_id((event.organizer, _ROUTE, event.id, "scan", body.scan_id))
         identity = self._submitter.request_identity(request, _ROUTE)
-        # The client's `scan_id` serves as the idempotency key.
+        # The request needs no Idempotency-Key header, because the client's `scan_id` serves as that key.
         identity.is_key_generated = False
         # A repeated scan may have another time, but must have the same ticket, direction and list.
-        content = [_ROUTE, str(claim.ticket_number), str(claim.holder), str(body.undo)]
+        retry_content = [_ROUTE, str(claim.ticket_number), str(claim.holder), str(body.undo)]
         if body.list:
-            content.append(body.list)
+            retry_content.append(body.list)
         check_in = CheckIn(
             claim.ticket_number,
             claim.holder,
             body.scan_id,
             scanned_at_ms,
-            body.undo,
-            body.list or UNSET,
-            _device_id(request),
+            undo=body.undo,
+            list_key=body.list or UNSET,
+            device=_device_id(request),
         )
         envelope = self._submitter.envelope(
-            identity, cached_event, check_in, fingerprint_content(content), scan_command_id
+            identity, cached_event, check_in, fingerprint_content(retry_content), scan_command_id
         )
         try:
             return await self._submitter.submit(request, identity, envelope, cached_event.partition)
@@ -147,6 +148,7 @@ class CheckInOperations:
             return TicketClaim(body.seat, body.holder)
         links = self._links
         scan = parse_scan(body.ticket)
+        # A QR code may name its event. A bare ticket code does not, and then `scan.event` is empty.
         claim = (
             await verify_ticket(links, self._queries, cached_event.event.id, scan.ticket)
             if scan.event in ("", cached_event.event.id)
@@ -164,12 +166,13 @@ class CheckInOperations:
             else await queries.events(organizer, "", _OTHER_EVENTS_MAX)
         )
         for view in filter(None, views):
-            # Restores from backup skip holder versions; `floors` are the versions at which counting resumed.
+            # Verifying a code needs the starts of the event's ranges of holder versions: 1, and a higher one
+            # for each restore from backup.
             other_event = view.event
-            floors = (1, *view.counters.holder_floors)
+            first_versions = (1, *view.counters.holder_floors)
             if (
                 other_event.organizer == organizer
-                and links.verify_ticket(other_event.id, scan.ticket, floors) is not None
+                and links.verify_ticket(other_event.id, scan.ticket, first_versions) is not None
             ):
                 problem.members["other_event"] = OtherEvent.of(other_event, request.language)
                 break
@@ -194,8 +197,7 @@ def _validate_scan(body: CheckInBody, cached_event: CachedEvent) -> int | None:
 
 
 def _add_earlier_check_in(problem: Problem) -> None:
-    """Add the time and device of the earlier check-in to the problem, and rewrite the explanation's
-    milliseconds as RFC 3339."""
+    """Turn a refusal's text, "checked in by <device> at <milliseconds>", into fields and a readable time."""
     match = _EARLIER_CHECK_IN.fullmatch(problem.members["explanation"])
     assert match is not None, "the check-in rule uses this format"
     time = format_timestamp(int(match.group(2)))
@@ -204,7 +206,7 @@ def _add_earlier_check_in(problem: Problem) -> None:
 
 
 def _add_valid_days(problem: Problem) -> None:
-    """Move the ticket's own days from the explanation into a field."""
+    """Move the day keys that a refusal's text quotes after "its days are" into the field `valid_days`."""
     problem.members["explanation"], _, days = problem.members["explanation"].partition("; its days are ")
     if days:
         problem.members["valid_days"] = re.findall(r"'([^']+)'", days)

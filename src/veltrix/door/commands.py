@@ -1,8 +1,9 @@
-"""Submits the commands for one box office request, such as register, pay and check in.
+"""Submits the commands of one box office request, so that the request can be retried safely.
 
-The commands do not form a transaction. Each command id is derived from the step's name and the request's
-`scan_id`, an idempotency key chosen by the device. A retry therefore completes an interrupted request without
-repeating a step. In field names, `seats` are tickets, `category` is a ticket type and `spot` a seat.
+A sale may take three commands (steps): register, pay and check in. They do not form a transaction. Instead,
+each command's id is derived from the step's name and the request's `scan_id`, and an id is decided only once.
+If the connection drops after "pay", the device repeats the request: the first two steps return their stored
+results, and only "check in" is new.
 """
 
 from __future__ import annotations
@@ -69,14 +70,16 @@ def ignoring(*refusals: Refusal) -> Iterator[None]:
 
 @dataclass(slots=True)
 class DoorCommands:
-    """Submits the commands of one request. A retry must have the same `body`. Refusals raise `Problem`."""
+    """Submits the commands of one request. A refused command raises `Problem`."""
 
     submitter: CommandSubmitter
     request: HttpRequest
     cached_event: CachedEvent
     route: str
     scan_id: str
+    """The idempotency key that the device chose for the request."""
     body: object = None
+    """The values that a retry must repeat. Other values under the same `scan_id` raise `scan_reused`."""
     is_replayed: bool = False
     """Whether the last command had already been decided in an earlier attempt."""
 
@@ -88,7 +91,7 @@ class DoorCommands:
         return command_id((event.organizer, self.route, event.id, step, self.scan_id))
 
     async def device(self) -> str | UnsetType:
-        """Return the caller's id to record as the cashier, or `UNSET` before rules version 12."""
+        """Return the caller's id as the cashier, or `UNSET` while older business rules cannot record one."""
         is_recorded = await self.submitter.gateway.has_rules(self.cached_event.partition, Since.BOX_OFFICE)
         return self.request.organizer_key.id if is_recorded else UNSET
 
@@ -125,7 +128,8 @@ class DoorCommands:
     async def new_order(self, tickets: Sequence[DoorSeatIn], name: str, email: str | None) -> Register:
         """Build the `Register` command for a sale.
 
-        Without an address, each sale counts as a distinct person.
+        Limits per person go by a hash of the e-mail address. Without an address, the command id is hashed
+        instead, so that each sale counts as another person.
         """
         event = self.cached_event.event
         spec = self.cached_event.event.spec
@@ -152,19 +156,24 @@ class DoorCommands:
             access_code=None,
             source=Source.ORGANIZER,
         )
+        # The command has flat lists: an add-on names its ticket by index, and the time slots of the tickets
+        # precede those of the add-ons. A list without any choice is left out (`UNSET`).
         addons = [(index, addon) for index, ticket in enumerate(tickets) for addon in ticket.addons]
         order.addons = tuple(ChosenAddOn(index, addon.category) for index, addon in addons) or UNSET
         slots = (*(ticket.slot for ticket in tickets), *(addon.slot for _, addon in addons))
-        seats = tuple(ticket.spot for ticket in tickets)
+        reserved_seats = tuple(ticket.spot for ticket in tickets)
         order.slots = slots if any(slots) else UNSET
-        order.spots = seats if any(seats) else UNSET
+        order.spots = reserved_seats if any(reserved_seats) else UNSET
         order.device = await self.device()
         if spec.payment is not None and spec.payment.at_door:
             order.payment = PaymentMethod.AT_DOOR
         return order
 
     async def register(self, order: Register, paid_by: MoneySource | None) -> Registration:
-        """Submit the order, then pay or confirm it. A waitlisted order is cancelled and reported as full."""
+        """Submit the order, and then record its payment or, without one, confirm its held seats.
+
+        A buyer at the door cannot wait, so a waitlisted order is cancelled and reported as full.
+        """
         registration = registration_after(await self.submit("register", order))
         assert registration is not None, "a registration has its fact"
         if registration.status is RegistrationStatus.WAITLISTED:
@@ -202,11 +211,12 @@ class DoorCommands:
     async def check_in(
         self, registration: Registration, index: int, list_key: str | None, *, undo: bool = False
     ) -> DecidedCommand:
-        """Check in the ticket at this index of `registration.seats`, or undo that."""
+        """Check in the registration's ticket at this index, or undo its check-in."""
         caller = self.request.organizer_key.id
         ticket = registration.seats[index]
         scan = CheckIn(ticket.number, ticket.holder, self.scan_id, undo=undo, list_key=list_key or UNSET)
         # Record the device or member that scanned. Ids with the prefix `KEY` are API keys and are left out.
         if not undo and not caller.startswith(KEY):
             scan = replace(scan, device=caller)
+        # Each ticket needs its own step name: "check in", "check in 1", "undo check in 1" and so on.
         return await self.submit(f"{'undo ' if undo else ''}check in{f' {index}' if index else ''}", scan)

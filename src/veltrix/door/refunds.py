@@ -1,7 +1,12 @@
 """Refunds a ticket at the box office to whoever presents its code: POST /v1/events/{event}/door-refunds.
 
-A request cancels the ticket, and then records one refund for cash and one for card payments. These are
-separate commands, so a retry first looks up which of them were already decided.
+Suppose that a ticket was bought for 30 in cash, and the cancellation fee is 5. The request cancels the
+ticket, records a cash refund of 25, and tells the cashier to hand that back. A dry run only computes the
+amount. Only cash (`AT_DOOR`) and card terminal payments are refunded here.
+
+The cancellation and the refund for each payment method are separate commands, whose ids are derived from the
+request's `scan_id`. A retry looks up their stored decisions, so that it reports the same amounts and
+completes only what is missing.
 """
 
 from __future__ import annotations
@@ -99,10 +104,11 @@ class DoorRefundOperations:
         if needs_cancelling and any(member.checked_in_ms is not None for member in group):
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
         commands = DoorCommands(
-            self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, ticket.number
+            self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, body=ticket.number
         )
         already_refunded = await self._already_refunded(commands)
-        # This first preview ignores fees: it only checks that something was paid at the door.
+        # Require a payment at the door, even if fees will use it up. A retry may find that money already
+        # gone.
         paid_at_door = _refundable(
             _preview_cancellation(event, registration, ticket_numbers) if needs_cancelling else registration,
             ticket_numbers,
@@ -149,26 +155,29 @@ class DoorRefundOperations:
     async def _cancelled_without_refund(
         self, commands: DoorCommands, ticket_numbers: tuple[int, ...]
     ) -> bool:
-        """Whether this request cancelled the tickets, and a fee or a lost discount left nothing to refund."""
-        decision, numbered = await self._queries.decision(commands.command_id("cancel")) or (None, None)
+        """Whether this request cancelled the tickets, and the organizer keeps all that was paid for them.
+
+        That happens if the fee equals the price, or if the remaining tickets lose a quantity discount.
+        """
+        decision, change = await self._queries.decision(commands.command_id("cancel")) or (None, None)
         if (
-            not (decision and numbered)
+            not (decision and change)
             or decision.outcome is not Outcome.ACCEPTED
-            or not (after := numbered.fact.registration)
+            or not (cancelled := change.fact.registration)
         ):
             return False
-        return statement_of(commands.cached_event.event, after).paid_minor > 0 and not _refundable(
-            after, ticket_numbers
+        return statement_of(commands.cached_event.event, cancelled).paid_minor > 0 and not _refundable(
+            cancelled, ticket_numbers
         )
 
     async def _already_refunded(self, commands: DoorCommands) -> Counter[MoneySource]:
-        """What earlier attempts of this request have refunded."""
+        """Return what earlier attempts of this request have refunded, by payment method."""
         amounts = Counter[MoneySource]()
         for source in DOOR_SOURCES:
-            _, numbered = await self._queries.decision(commands.command_id(source)) or (None, None)
-            for row in numbered.fact.entries if numbered else ():
-                if row.kind is EntryKind.REFUND:
-                    amounts[source] += row.amount_minor
+            _, change = await self._queries.decision(commands.command_id(source)) or (None, None)
+            for entry in change.fact.entries if change else ():
+                if entry.kind is EntryKind.REFUND:
+                    amounts[source] += entry.amount_minor
         return amounts
 
 
@@ -205,21 +214,22 @@ def _preview_cancellation(
     )
     after = replace(registration, seats=tuple(tickets))
     if fees_at_ms is not None:
-        active = {
+        active_numbers = {
             ticket.number for ticket in registration.active_tickets() if ticket.number in ticket_numbers
         }
-        charged = waive_fees_for_cancelled_times(event, registration, after, active)
-        charge_cancellation_fees(event, registration, after, charged, fees_at_ms)
-    settle(event, after)
+        numbers_with_fee = waive_fees_for_cancelled_times(event, registration, after, active_numbers)
+        charge_cancellation_fees(event, registration, after, numbers_with_fee, fees_at_ms)
+    settle(event, after)  # reallocates the payments to the remaining prices and fees
     return after
 
 
 def _refundable(registration: Registration, ticket_numbers: tuple[int, ...]) -> Counter[MoneySource]:
     """Return the refundable door payments for these tickets by payment method, excluding retained fees."""
-    books = bookkeeper_of(registration)
+    bookkeeper = bookkeeper_of(registration)
     amounts = Counter[MoneySource]()
-    for position in books.refundable():
-        source = books.payments[position.payment].source
-        if position.seat in ticket_numbers and position.pot is not Pot.FEE and source in DOOR_SOURCES:
-            amounts[source] += books.funds[position]
+    # Payments are split into parts by ticket number (`seat`) and by purpose (`pot`), such as a fee.
+    for part in bookkeeper.refundable():
+        source = bookkeeper.payments[part.payment].source
+        if part.seat in ticket_numbers and part.pot is not Pot.FEE and source in DOOR_SOURCES:
+            amounts[source] += bookkeeper.funds[part]
     return amounts

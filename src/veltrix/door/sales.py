@@ -1,7 +1,10 @@
 """Creates, reads and undoes box office sales and reservations: /v1/events/{event}/door-sales.
 
-A sale is an ordinary registration, and `sale` is its id. A reservation is a sale that is paid later. In field
-names, `seats` are tickets, `category` is a ticket type and `spot` a reserved seat.
+A cashier picks tickets (`seats` in the API) on a device and takes cash or a card. The sale is stored as an
+ordinary registration, whose id is the `sale` in the path. A reservation is a sale that is paid later.
+
+Devices are trusted only with their own sales. If device A reserves tickets and device B takes the money, both
+may print the tickets, but only B may undo the sale, because B has the money to hand back.
 """
 
 from __future__ import annotations
@@ -45,7 +48,7 @@ from veltrix.web.requests import HttpRequest, JsonResponse
 _PATH: Final = "/v1/events/{event}/door-sales"
 
 
-class _Rights(NamedTuple):
+class _SaleRights(NamedTuple):
     may_print: bool
     may_undo: bool
 
@@ -98,13 +101,13 @@ class DoorSaleOperations:
             *_ticket_type_faults(spec, body),
         ]:
             raise invalid_body(*faults)
-        source = None if body.paid_by is None else MoneySource(body.paid_by)
-        if source and source not in offered_sources(spec):
+        paid_by = None if body.paid_by is None else MoneySource(body.paid_by)
+        if paid_by and paid_by not in offered_sources(spec):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
-        if source is MoneySource.TERMINAL:
+        if paid_by is MoneySource.TERMINAL:
             await self._submitter.gateway.require_rules(cached_event.partition, Since.BOX_OFFICE)
         commands = DoorCommands(self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, body)
-        registration = await commands.register(await self._build_order(commands, body, source), source)
+        registration = await commands.register(await self._build_order(commands, body, paid_by), paid_by)
         for index in [
             index for index, ticket in enumerate(registration.seats) if body.check_in and ticket.admits
         ]:
@@ -156,33 +159,34 @@ class DoorSaleOperations:
         if faults := list(check_line("/scan_id", body.scan_id)):
             raise invalid_body(*faults)
         registration = await self._find(cached_event, sale)
-        balance_minor = statement_of(cached_event.event, registration).paid_minor
-        paid_minor = balance_minor if body.paid_minor is None else body.paid_minor
-        # A larger amount is left to the domain rules, which refuse it unless the request is a retry.
+        paid_minor = statement_of(cached_event.event, registration).paid_minor
+        handed_back_minor = paid_minor if body.paid_minor is None else body.paid_minor
+        # The cashier must hand back all that was paid. A larger amount passes here, because a retry finds the
+        # payment already reversed. The business rules refuse that amount in a first attempt.
         if (
-            paid_minor < balance_minor
+            handed_back_minor < paid_minor
             or not (await self._rights(request, cached_event, registration)).may_undo
         ):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
-        content = sale, body.paid_minor
+        retry_content = sale, body.paid_minor
         commands = DoorCommands(
-            self._submitter, request, cached_event, f"POST {_PATH}/undo", body.scan_id, content
+            self._submitter, request, cached_event, f"POST {_PATH}/undo", body.scan_id, retry_content
         )
-        await commands.undo(registration, paid_minor)
+        await commands.undo(registration, handed_back_minor)
         return commands.respond(
             await self._sale_out(request, cached_event, await self._find(cached_event, sale))
         )
 
     async def _build_order(
-        self, commands: DoorCommands, body: DoorSaleIn, source: MoneySource | None
+        self, commands: DoorCommands, body: DoorSaleIn, paid_by: MoneySource | None
     ) -> Register:
-        """Build the sale's `Register` command, using the next price step where one is sold out."""
+        """Build the `Register` command. If a price step such as early bird is sold out, use the next."""
         event = commands.cached_event.event
         view = await self._queries.event(event.id)
-        free = {} if view is None else {pool.key: pool.free for pool in view.pools}
+        free_by_pool = {} if view is None else {pool.key: pool.free for pool in view.pools}
         requested = with_whole_groups(event.spec, body.seats)
         type_keys = ticket_types_across_steps(
-            event.spec, [ticket.category for ticket in requested], self._clock.now_ms(), free
+            event.spec, [ticket.category for ticket in requested], self._clock.now_ms(), free_by_pool
         )
         tickets = [
             replace(ticket, category=type_key) for ticket, type_key in zip(requested, type_keys, strict=True)
@@ -193,12 +197,14 @@ class DoorSaleOperations:
         if body.max_total_minor is not None:
             order.max_total_minor = body.max_total_minor
         if order.device:  # unset under rules versions without box office support
+            # "Pay later" exempts the sale from payment deadlines, so that a reservation does not expire.
             order.arrangement = Arrangement.PAY_LATER
-            # Sales are paused after a restore from backup, because the seats of lost orders look free.
+            # The box office may sell while registration is closed, except during the pause after a restore
+            # from backup, when the seats of lost sales look free.
             if not await self._restores.is_paused(event, Pause.SALES):
                 order.while_closed = True
-            if source:
-                order.paid, order.paid_by = True, source
+            if paid_by:
+                order.paid, order.paid_by = True, paid_by
         return order
 
     async def _find(self, cached_event: CachedEvent, sale: str) -> Registration:
@@ -210,63 +216,66 @@ class DoorSaleOperations:
 
     async def _rights(
         self, request: HttpRequest, cached_event: CachedEvent, registration: Registration
-    ) -> _Rights:
-        """Return whether the caller may print and undo a sale, based on who sold it and who took payments.
+    ) -> _SaleRights:
+        """Return whether the caller may print and undo a sale.
 
-        If a sale has neither an e-mail address nor a recorded device, every caller counts as its seller. Such
-        a sale was made under older rules or rebooked from another occurrence. Payments that moved with a
-        rebooking count as taken by another cashier.
+        The registration's history shows which device sold it (the seller) and which devices took money for it
+        (the cashiers). None stands for anybody other than a known box office device.
         """
         caller = request.organizer_key.id
         seller = None
         cashiers = set[str | None]()
-        async for decision, numbered in history_of(self._queries, cached_event.event.id, registration.person):
-            if numbered is None or decision.subject != registration.id:
+        async for decision, change in history_of(self._queries, cached_event.event.id, registration.person):
+            if change is None or decision.subject != registration.id:
                 continue
-            device = numbered.fact.device
-            # A sale without an e-mail address uses the hash of its command id as the person.
+            device = change.fact.device
+            # A sale without an e-mail address has the hash of its command id as the person. Its buyer gets
+            # tickets only here, so if no device was recorded, every caller counts as the seller.
             if registration.person == cached_event.hashes.person(decision.command):
                 device = device or caller
             elif decision.rules_version < Since.BOX_OFFICE:
-                device = seller
+                device = seller  # older business rules recorded no devices
             if decision.kind == "register":
                 seller = device
-            if any(row.kind is EntryKind.PAYMENT for row in numbered.fact.entries):
+            if any(entry.kind is EntryKind.PAYMENT for entry in change.fact.entries):
                 cashiers.add(device)
-            if decision.kind == KIND_OF[JoinOccurrence] and numbered.fact.entries:
+            # The sale was moved here from another date with its money, which the caller did not take here.
+            if decision.kind == KIND_OF[JoinOccurrence] and change.fact.entries:
                 cashiers.add(None)
-        if seller is None:
-            return _Rights(may_print=False, may_undo=False)
-        lines = statement_of(cached_event.event, registration).payments
+        if seller is None:  # not a box office sale
+            return _SaleRights(may_print=False, may_undo=False)
+        payment_lines = statement_of(cached_event.event, registration).payments
         took_all_payments = cashiers <= {caller} and all(
-            line.payment.source in DOOR_SOURCES for line in lines
+            line.payment.source in DOOR_SOURCES for line in payment_lines
         )
         link_rights = await self._access.rights(request.organizer_key)
         may_sell = link_rights.may_sell and link_rights.covers_sold_tickets(
             cached_event.event.spec, registration, registration.tickets()
         )
         may_undo = may_sell and took_all_payments and cached_event.event.status is not EventStatus.CANCELLED
-        return _Rights(caller in (seller, *cashiers), may_undo)
+        return _SaleRights(may_print=caller in (seller, *cashiers), may_undo=may_undo)
 
     async def _sale_out(
         self, request: HttpRequest, cached_event: CachedEvent, registration: Registration
     ) -> DoorSaleOut:
         statement = statement_of(cached_event.event, registration)
         rights = await self._rights(request, cached_event, registration)
-        last_line = statement.reversible
-        if last_line and last_line.payment.source not in DOOR_SOURCES:
-            last_line = None
+        # Show only the newest payment, if it was made at the door. `held_minor` is its unrefunded part.
+        last_payment = statement.reversible
+        if last_payment and last_payment.payment.source not in DOOR_SOURCES:
+            last_payment = None
         tickets = [ticket for ticket in (await self._tickets.tickets_of([registration]))[0] if ticket.code]
         codes = [self._signer.ticket(cached_event.event.id, ticket.seat, ticket.holder) for ticket in tickets]
-        paid_minor = last_line.held_minor if last_line else 0
+        paid_minor = last_payment.held_minor if last_payment else 0
         return DoorSaleOut(
             registration.id,
             registration.status,
             statement.currency,
             statement.due_minor,
             paid_minor=paid_minor,
-            paid_by=last_line.payment.source if last_line else None,
+            paid_by=last_payment.payment.source if last_payment else None,
             can_undo=rights.may_undo and registration.status in SEATED and paid_minor == statement.paid_minor,
+            # `wished_spot` is set only if a ticket got another seat than the requested one.
             other_spots=any(ticket.wished_spot for ticket in registration.seats),
             tickets=tickets,
             codes=codes if rights.may_print else [],

@@ -1,8 +1,11 @@
 """Syncs an event's tickets to door devices, so that they can work offline: GET /v1/events/{event}/check-ins.
 
-A device first pages through all tickets and then polls every second for changes. Changes reach this process
-as a feed of facts (recorded state changes) with sequence numbers. Recent changes are cached in memory and
-decrypted once for all devices. A device that is further behind is served from the ledger database.
+Every change to a registration is recorded as a fact with a sequence number (`seq`). Suppose that a device
+starts when the last fact is 500. It pages through all registrations, and then polls every second for the
+facts after 500, which include whatever changed while it was paging.
+
+Recent changes are cached in memory, and their names are decrypted once for all devices. A device that is
+further behind is served from the database (the ledger).
 """
 
 from __future__ import annotations
@@ -56,11 +59,11 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     is a course, which is sold only as a whole.
     """
 
-    seat: int
+    seat: int  # the ticket number
     holder: int
     registration: str
     status: str
-    category: str
+    category: str  # the key of the ticket type
     name: str = ""
     code: str = ""
     addons: list[str] = []
@@ -74,7 +77,7 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     check_ins: list[CheckInsOut] = []
     slot: str = ""
     addon_slots: list[str] = []
-    spot: str = ""
+    spot: str = ""  # the reserved seat
 
 
 class DoorList(msgspec.Struct):
@@ -116,13 +119,14 @@ class DoorTicketCache(RecentFactsCache):
             self._changed[registration.id] = (numbered.seq, registration)
             self._changed.move_to_end(registration.id)
             if len(self._changed) > limits.DOOR_CHANGES_KEPT:
+                # Evict the oldest change. The cache now covers only the facts after that one.
                 _, (self.floor, _) = self._changed.popitem(last=False)
 
     def reset(self) -> None:
         """Empty the cache after the feed lost facts. Devices get what they missed from the ledger."""
         self._changed.clear()
         self._decrypted_tickets.clear()
-        self._initializing = None
+        self._initializing = None  # makes the next `initialize` move `floor` to the newest fact
 
     async def changed_after(self, seq: int) -> list[DoorTicket]:
         """The tickets that changed after `seq`, which must not be below `floor`."""
@@ -180,42 +184,50 @@ class DoorListOperations:
     )
     async def list_tickets(self, query: Query, cached_event: CachedEvent) -> DoorList:
         """A page of tickets, or those that changed since the last request."""
-        event = cached_event.event.id
+        event_id = cached_event.event.id
         limit = page_size(query)
-        cache = self._cache_for(event)
+        cache = self._cache_for(event_id)
         await cache.initialize()
-        arrival, seq = _parse_cursor(parse_cursor(query, "door", event, str), cache.last)
+        page_after, synced_seq = _parse_cursor(parse_cursor(query, "door", event_id, str), cache.last)
         door_list = DoorList(
-            event, door_key(self._signer, event).hex(), complete=False, next_cursor=None, tickets=[]
+            event_id, door_key(self._signer, event_id).hex(), complete=False, next_cursor=None, tickets=[]
         )
-        # After an erasure, a response without a cursor makes the device discard its tickets and start again.
-        if seq < cache.last_erasure_seq:
+        # If personal data was erased since the last poll, the device may still have the name. A response
+        # without a cursor makes the device discard its tickets and start again.
+        if synced_seq < cache.last_erasure_seq:
             return door_list
-        if arrival is not None:
-            row_filter = Filter(event, _SYNCED_STATUSES)
-            registrations = await self._queries.registrations(row_filter, arrival, limit)
+        if page_after is not None:
+            # The device is still paging. A page that is not full is the last one.
+            row_filter = Filter(event_id, _SYNCED_STATUSES)
+            registrations = await self._queries.registrations(row_filter, page_after, limit)
             door_list.tickets = await cache.tickets(registrations)
-            position = f"{registrations[-1].arrival}.{seq}" if len(registrations) == limit else f".{seq}"
-        elif seq >= cache.floor:
-            position, door_list.complete = f".{cache.last}", True
-            door_list.tickets = await cache.changed_after(seq)
+            cursor = (
+                f"{registrations[-1].arrival}.{synced_seq}"
+                if len(registrations) == limit
+                else f".{synced_seq}"
+            )
+        elif synced_seq >= cache.floor:
+            # The cache has every change that the device lacks.
+            cursor, door_list.complete = f".{cache.last}", True
+            door_list.tickets = await cache.changed_after(synced_seq)
         else:
-            facts = await self._queries.facts(cache.partition, seq, limits.PAGE_MAX_ROWS)
+            # The device is behind the cache. Read the facts of the partition, which several events share.
+            facts = await self._queries.facts(cache.partition, synced_seq, limits.PAGE_MAX_ROWS)
             if any(
-                numbered.fact.event == event and numbered.fact.kind is FactKind.PERSON_ERASED
+                numbered.fact.event == event_id and numbered.fact.kind is FactKind.PERSON_ERASED
                 for numbered in facts
             ):
                 return door_list
             changed = {
                 numbered.fact.registration.id: numbered.fact.registration
                 for numbered in facts
-                if numbered.fact.event == event
+                if numbered.fact.event == event_id
                 and numbered.fact.registration is not None
                 and numbered.fact.registration.status in _SYNCED_STATUSES
             }
             door_list.tickets = await cache.tickets(list(changed.values()))
-            position = f".{facts[-1].seq if facts else cache.last}"
-        door_list.next_cursor = encode_cursor("door", event, position)
+            cursor = f".{facts[-1].seq if facts else cache.last}"
+        door_list.next_cursor = encode_cursor("door", event_id, cursor)
         return door_list
 
     def publish(self, numbered: NumberedFact) -> None:
@@ -245,8 +257,8 @@ class DoorListOperations:
 def _parse_cursor(text: str | None, last_seq: int) -> tuple[int | None, int]:
     """Parse a cursor of the form `<arrival>.<seq>`. Raises `Problem` bad_cursor.
 
-    The next page begins after the registration at log position `arrival`: -1 for the first page, None once
-    all pages were read. `seq` is the sequence number of the last fact that the device has.
+    Pages are sorted by the registrations' arrival numbers. "120.500" asks for the page after arrival 120, and
+    ".500" (arrival None) for the changes after fact 500. Without a cursor, paging starts after -1.
     """
     if text is None:
         return -1, last_seq
@@ -284,11 +296,11 @@ class DoorTicketReader:
         """The tickets of each registration. Only registrations that hold seats have attendee names."""
         if not registrations:
             return []
-        keys = {
+        door_keys = {
             event: door_key(self._signer, event)
             for event in {registration.event for registration in registrations}
         }
-        events = {event: (await self._event_cache.find(event)).event for event in keys}
+        events = {event: (await self._event_cache.find(event)).event for event in door_keys}
         seated = [registration for registration in registrations if registration.status in SEATED]
         decrypted = dict(
             zip(
@@ -302,20 +314,22 @@ class DoorTicketReader:
             event = events[registration.event]
             tickets = list(
                 _registration_tickets(
-                    self._signer, keys[event.id], event, registration, decrypted.get(registration.id)
+                    self._signer, door_keys[event.id], event, registration, decrypted.get(registration.id)
                 )
             )
             if registration.booking is not UNSET and any(
                 ticket.due_minor or ticket.cash_minor for ticket in tickets
             ):
+                # The buyer booked several dates of a series, with one registration each. Add the totals of
+                # that booking, so that the helper can take or reverse one payment for all dates.
                 occurrences = await self._booked_occurrences.occurrences_of(registration)
-                dates_due_minor = total_amount_due(occurrences)
-                dates_cash_minor = total_reversible_cash(occurrences)
+                booking_due_minor = total_amount_due(occurrences)
+                booking_cash_minor = total_reversible_cash(occurrences)
                 for ticket in tickets:
-                    if dates_cash_minor > ticket.cash_minor > 0:
-                        ticket.dates_cash_minor = dates_cash_minor
-                    if dates_due_minor > ticket.due_minor > 0:
-                        ticket.dates_due_minor = dates_due_minor
+                    if booking_cash_minor > ticket.cash_minor > 0:
+                        ticket.dates_cash_minor = booking_cash_minor
+                    if booking_due_minor > ticket.due_minor > 0:
+                        ticket.dates_due_minor = booking_due_minor
                         ticket.whole = not await self._series_reader.is_sold_individually(event)
             tickets_by_registration.append(tickets)
         return tickets_by_registration
@@ -338,6 +352,7 @@ def _registration_tickets(
             attendee = attendee_out(registration, index, decrypted)
             door_ticket.name = attendee.name if attendee else ""
             code = signer.ticket(registration.event, ticket.number, ticket.holder)
+            # The device gets only a hash, with which it can recognize a ticket code but not produce one.
             door_ticket.code = hmac.digest(key, code.encode(), "sha256").hex()[:_HASH_CHARS]
             door_ticket.addons = [
                 type_key

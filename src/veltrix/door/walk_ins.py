@@ -1,7 +1,8 @@
 """Sells tickets at the door and checks them in: POST /v1/events/{event}/walk-ins.
 
-`category` is a ticket type. `steps` gives each ticket's price step, such as early bird or regular, if a
-group's tickets have different prices.
+One request registers the buyer, records their cash and checks each ticket in. The ids of these commands are
+derived from the device's `scan_id`. A retry therefore repeats nothing, and a request with `undo` and the same
+`scan_id` finds the sale to reverse.
 """
 
 from __future__ import annotations
@@ -68,14 +69,16 @@ class WalkInBody(msgspec.Struct, forbid_unknown_fields=True):
     that was recorded for it.
     """
 
-    category: Key
+    category: Key  # the ticket type
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
     name: Name = ""
     email: Email | None = None
     paid: bool = False
-    list: Key | None = None
+    list: Key | None = None  # the check-in list
     undo: bool = False
     count: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
+    # The type of each ticket, if the price rises within the sale: ("early", "regular") when one early-bird
+    # ticket is left for two people.
     steps: Annotated[tuple[Key, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType = UNSET
 
 
@@ -117,6 +120,7 @@ class WalkInOperations:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         commands = DoorCommands(self._submitter, request, cached_event, _ROUTE, body.scan_id, body)
         rights = await self._access.rights(request.organizer_key)
+        # A type that admits several people, such as a family ticket, becomes one ticket for each person.
         tickets = with_whole_groups(
             cached_event.event.spec, map(DoorSeatIn, body.steps or (body.category,) * body.count)
         )
@@ -129,7 +133,10 @@ class WalkInOperations:
         return await self._submitter.decided_response(request, scans[0])
 
     def _validate(self, body: WalkInBody, cached_event: CachedEvent) -> None:
-        """Raise `Problem` for an invalid body. Hidden ticket types are not sold at the door."""
+        """Raise `Problem` for an invalid body.
+
+        Add-ons, donations and hidden ticket types are not sold here.
+        """
         spec = cached_event.event.spec
         faults = list(buyer_faults(body.scan_id, body.name, body.email, self._settings))
         offered = [
@@ -152,21 +159,19 @@ class WalkInOperations:
     async def _undo(self, commands: DoorCommands) -> DecidedCommand:
         """Undo the sale with this scan id. Returns the decision that undid its first check-in."""
         _, sale_fact = await self._queries.decision(commands.command_id("register")) or (None, None)
-        if (
-            sale_fact is None
-            or (registration := sale_fact.fact.registration) is None
-            or not registration.seats
-        ):
+        if sale_fact is None or (as_sold := sale_fact.fact.registration) is None or not as_sold.seats:
             raise Problem("unknown_registration")
-        current = await self._queries.registration(registration.id) or registration
+        current = await self._queries.registration(as_sold.id) or as_sold
+        # The cash to hand back: the part of each cash payment that has not been refunded.
         cash_minor = sum(
             line.held_minor
             for line in statement_of(commands.cached_event.event, current).payments
             if line.payment.source is MoneySource.AT_DOOR
         )
-        scan = await commands.check_in(registration, index=0, list_key=None, undo=True)
+        # The response needs this result. When `undo` repeats the command, its id makes that a no-op.
+        undone_check_in = await commands.check_in(as_sold, index=0, list_key=None, undo=True)
         await commands.undo(current, cash_minor)
-        return scan
+        return undone_check_in
 
 
 def buyer_faults(scan_id: str, name: str, email: str | None, settings: LiveSettings) -> Iterator[FieldFault]:

@@ -1,5 +1,8 @@
-"""Detects rows of an import that are already registered, by an earlier import or in any other way, so that
-importing a file again registers nobody twice."""
+"""Detects rows of an import that are already registered, so that importing a file again adds nobody twice.
+
+Each registration matches at most one row. If a file lists Ann twice with a regular ticket and she already has
+one such registration, the first row is a duplicate and the second is imported.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ class RowIdentity:
     ticket_types: tuple[str, ...]
     """The sorted ticket type keys."""
     command: str
-    """The id of the command that registers this row."""
+    """The id of the command that registers this row. It stays the same when the import is retried."""
     order: str = ""
     """The order number in the ticketing product that exported the file, if any."""
 
@@ -48,11 +51,14 @@ class RowIdentity:
 @dataclass(slots=True)
 class _ExistingRegistration:
     command: str
+    """The id of the command that created the registration."""
     name: str | None
     """The normalized name, or None if the person was erased."""
     ticket_types: tuple[str, ...]
     registration: Registration
+    """The current state. The other fields describe the registration as it was created."""
     order: str
+    """The order number in another ticketing product, if the registration was imported from there."""
 
 
 def _has_same_tickets(row: RowIdentity, existing: _ExistingRegistration) -> bool:
@@ -83,17 +89,17 @@ class DuplicateFinder:
         self._searches: dict[str, asyncio.Task[dict[str, Registration]]] = {}
 
     async def wait_until_decided(self) -> None:
-        """Wait until all commands now in the event's log partition are processed.
+        """Wait until the registrations that are already queued have been stored, so that searches find them.
 
         Raises `Problem` on timeout.
         """
         partition = self._cached_event.partition
-        # Wait for the processed position (`head`) to reach the current end of the log.
+        # Commands queue in a partition of the log. Wait until it is processed up to its current end.
         _, end_offset = await self._ports.log.bounds(partition)
         until_s = self._ports.clock.monotonic_s() + self._gateway.wait_default_s
         while True:
-            head = await self._ports.queries.head(partition)
-            if head is not None and head.next_offset >= end_offset:
+            progress = await self._ports.queries.head(partition)
+            if progress is not None and progress.next_offset >= end_offset:
                 return
             if self._ports.clock.monotonic_s() >= until_s:
                 raise Problem("event_busy")
@@ -106,9 +112,9 @@ class DuplicateFinder:
                 self._searches[row.person] = asyncio.create_task(self._match_rows(row.person))
 
     async def find_match(self, row: RowIdentity) -> Registration | None:
-        """The current state of the registration that matches a row. None if there is none, or if the row's
-        own command created it."""
+        """Return the registration that the row duplicates, in its current state, or None."""
         self.prefetch([row])
+        # A person's rows share one search, which a cancelled caller must not cancel for the others.
         return (await asyncio.shield(self._searches[row.person])).get(row.command)
 
     async def find_by_id(self, registration_id: str) -> Registration | None:
@@ -128,10 +134,10 @@ class DuplicateFinder:
             task.cancel()
 
     async def _match_rows(self, person: str) -> dict[str, Registration]:
-        """Map the command id of each of a person's rows to a matching registration, using each at most
-        once.
-        """
+        """Return the registrations that a person's rows duplicate, by the row's command id."""
         unmatched = await self._load_existing(person)
+        # An earlier attempt of this same import may have registered some rows. Those are not duplicates,
+        # since their commands will return the stored results. Leave out such rows and their registrations.
         existing_commands = {existing.command for existing in unmatched}
         unmatched = [
             existing
@@ -154,31 +160,35 @@ class DuplicateFinder:
         queries = self._ports.queries
         event = self._cached_event.event.id
         originals = [
-            (decision.command, fact.fact.registration)
-            async for decision, fact in history_of(queries, event, person)
+            (decision.command, change.fact.registration)
+            async for decision, change in history_of(queries, event, person)
             if decision.kind == _REGISTER
             and decision.outcome is Outcome.ACCEPTED
-            and fact is not None
-            and fact.fact.registration is not None
+            and change is not None
+            and change.fact.registration is not None
         ]
         if not originals:
             return []
         # `box` is the encrypted personal data, which contains the name.
         payloads = [original.box for _, original in originals]
-        people = await decrypt_payloads(self._ports.vault, event, payloads)
+        contacts = await decrypt_payloads(self._ports.vault, event, payloads)
         registrations = await queries.registrations(
             Filter(event, None, person), after=-1, limit=limits.PAGE_MAX_ROWS
         )
         current_by_id = {registration.id: registration for registration in registrations}
         existing = [
             _ExistingRegistration(
-                command,
-                None if contact is None else name_key(contact.name),
-                tuple(sorted(ticket.category for ticket in original.seats if ticket.addon is UNSET)),
-                current_by_id.get(original.id) or await queries.registration(original.id) or original,
-                "" if contact is None else str(contact.metadata.get(ORDER_KEY, "")),
+                command=command,
+                name=None if contact is None else name_key(contact.name),
+                ticket_types=tuple(
+                    sorted(ticket.category for ticket in original.seats if ticket.addon is UNSET)
+                ),
+                registration=current_by_id.get(original.id)
+                or await queries.registration(original.id)
+                or original,
+                order="" if contact is None else str(contact.metadata.get(ORDER_KEY, "")),
             )
-            for (command, original), contact in zip(originals, people, strict=True)
+            for (command, original), contact in zip(originals, contacts, strict=True)
         ]
         unexpired = [
             candidate

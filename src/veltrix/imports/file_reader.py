@@ -1,5 +1,9 @@
-"""Parses an import file into rows. NDJSON is parsed in this process; workbooks and CSV are untrusted input
-for complex parsers, so they are parsed in a separate process with memory and time limits."""
+"""Parses an organizer's list of attendees into rows, each with a registration request in JSON.
+
+NDJSON already has one request on each line, and is split here. Workbooks and CSV are untrusted input for
+complex parsers, so a separate reader process parses them under memory and time limits. That process receives
+a JSON line of `ReadOptions`, followed by the file. It answers with a header line and one line for each row.
+"""
 
 from __future__ import annotations
 
@@ -71,6 +75,7 @@ class ImportRow:
     unknown_ticket_types: list[str] = field(default_factory=list)
     """The ticket names in the row that match no ticket type."""
     problem: Problem | None = None
+    """Why the row could not be read. `body` raises it, so that only this row fails."""
     registration: str = ""
     """The registration id, if the file is a Veltrix export."""
     is_inactive: bool = False
@@ -81,6 +86,7 @@ class ImportRow:
     arrangement: Arrangement | None = None
     """A special payment arrangement, such as paid elsewhere or pay later."""
     amount_paid: Decimal = Decimal()
+    """What the file says was already paid, in major currency units such as euros."""
 
     def body(self) -> RegisterBody:
         """The row as a registration request. Raises `Problem`."""
@@ -133,8 +139,11 @@ def read_ndjson(raw: bytes, rows_max: int) -> ImportList:
 def build_read_options(
     spec: EventSpec, rows_max: int, charset: str = "", unknown_columns: str = "", dates: str = ""
 ) -> ReadOptions:
-    """The options for the reader process, with the event's ticket types and questions in all their
-    languages."""
+    """Describe the event to the reader process, which matches headings and cells against these texts.
+
+    `unknown_columns` is "refuse" or "ignore", and `dates` is "day_first" or "month_first". An empty value
+    leaves the choice to the reader.
+    """
     hall = hall_of(spec)
     return ReadOptions(
         {ticket_type.key: list(ticket_type.title.values.values()) for ticket_type in spec.categories},
@@ -163,13 +172,13 @@ def build_read_options(
             )
             for ticket_type in spec.categories
         },
-        starts=spec.starts_local[:10],
+        starts=spec.starts_local[:10],  # YYYY-MM-DD
         dates=dates,
         seats_max=spec.seats_per_registration,
-        spots=list(hall.seats) if hall else [],
+        spots=list(hall.seats) if hall else [],  # the seats of the seating plan
         slots={
             ticket_type.key: {
-                slot.key: local_time(slot.starts_ms, spec.time_zone)[:16]
+                slot.key: local_time(slot.starts_ms, spec.time_zone)[:16]  # without seconds
                 for slot in event_slots(spec, ticket_type.key)
             }
             for ticket_type in spec.categories
@@ -180,12 +189,15 @@ def build_read_options(
 
 
 def place_fields(spec: EventSpec) -> list[str]:
-    """The fields for seats, time slots and add-ons that a list for this event can have."""
+    """Return the import fields for reserved seats, time slots and add-ons that apply to this event."""
     return place_columns(spec) + (["row", "section"] if spec.hall else [])
 
 
 def _choice_texts(question: AskedQuestion) -> dict[str, list[str]]:
-    """The texts of the choices by their keys."""
+    """Return the texts by which a cell may name each choice, by the choice's key.
+
+    Country names change between releases, so the frozen names that older exports contain are accepted too.
+    """
     if question.kind is QuestionKind.COUNTRY:
         return {
             code: [country_names(language)[code] for language in CONSOLE_LANGUAGES]
@@ -207,15 +219,15 @@ async def inspect_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOpt
 async def read_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOptions) -> ImportList:
     """Read a workbook or CSV file in a separate process. Raises `Problem`."""
     with await _run_isolated(isolation, read_import_file, raw, options) as output:
-        head = msgspec.json.decode(output.readline(), type=ResultHeader)
-        if head.faults:
-            raise invalid_body(*map(_field_fault, head.faults))
-        return ImportList([_import_row(line) for line in output], head.file)
+        header = msgspec.json.decode(output.readline(), type=ResultHeader)
+        if header.faults:
+            raise invalid_body(*map(_field_fault, header.faults))
+        return ImportList([_import_row(line) for line in output], header.file)
 
 
 async def read_plan_file(isolation: Isolation, raw: bytes, columns: dict[str, str]) -> FilePlan:
     """Read a seating plan in a separate process. Raises `Problem` if that exceeds a limit."""
-    options = ReadOptions({}, [], limits.HALL_CELLS_MAX, columns=columns)
+    options = ReadOptions(categories={}, questions=[], rows_max=limits.HALL_CELLS_MAX, columns=columns)
     with await _run_isolated(isolation, read_seating_plan, raw, options) as output:
         return msgspec.json.decode(output.read(), type=FilePlan)
 

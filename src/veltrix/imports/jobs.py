@@ -1,8 +1,11 @@
-"""Imports as background jobs: upload a file, map its columns to fields, review a preview (a dry run), then
-begin the job.
+"""Imports a spreadsheet of attendees as a background job.
 
-The file is stored encrypted for a day. Each row's command id is derived from the job and the row, so an
-interrupted import restarts from the first row without registering anybody twice.
+1. `upload` stores the file, encrypted and for a day, and suggests a field for each column.
+2. `preview` takes the organizer's mapping, such as column B to "email", and creates the job.
+3. The job runner calls `step` for a dry run, and again for the real import once the organizer begins it.
+
+Each row's command id is derived from the job and the row, and an id is decided only once. An interrupted
+import therefore restarts from the first row without registering anybody twice.
 """
 
 from __future__ import annotations
@@ -59,6 +62,7 @@ from veltrix.web.requests import (
 
 UPLOAD_PREFIX: Final = "upl_"
 _UPLOAD_MEDIA_TYPES: Final = tuple(media_type for media_type in IMPORT_MEDIA_TYPES if media_type != NDJSON)
+# The fields to which a column can be mapped at any event. "categories" are ticket types.
 _FIELDS: Final = (
     *(
         "name",
@@ -258,7 +262,7 @@ class ImportJobs:
         upload = await self._load_upload(event.organizer, event.id, upload_id)
         if faults := list(_mapping_faults(body, event, upload.seen)):
             raise invalid_body(*faults)
-        # Release 0.7.0 could not read a job with these params.
+        # During a rolling upgrade, an older process may pick up the job. Refuse options that it cannot read.
         fields_needing_upgrade = [
             name for name in ("tickets", "arrangement") if getattr(body, name) is not UNSET
         ]
@@ -285,13 +289,13 @@ class ImportJobs:
             return PREVIEWED
         await self._keep_upload(context, self._ports.clock.now_ms() + limits.JOB_KEPT_DAYS * limits.DAY_MS)
         await self._process_rows(context)
-        await self._keep_upload(context, None)
+        await self._keep_upload(context, until_ms=None)
         return 0 if context.stopping else None
 
     async def _keep_upload(self, context: _Context, until_ms: int | None) -> None:
-        """Retain the upload until `until_ms`, so that it survives an outage.
+        """Keep the upload until `until_ms`, so that the import survives a long outage.
 
-        None restores its normal expiry.
+        None restores the normal expiry. A change of less than a day is skipped.
         """
         record = await self._uploads.get(context.organizer, context.params.upload)
         if record is None:
@@ -332,33 +336,35 @@ class ImportJobs:
         import_run = self._importer.prepare(
             ImportSpec(http_request, cached_event, identity, import_list, options)
         )
+        # Jobs slow down while visitors' requests are waiting. Declare the import's own requests, so that the
+        # runner does not mistake them for visitors.
         self._jobs.open_requests += self._settings.current.import_in_flight
-        results = list[RowReport]()
-        is_interrupted = False
+        unsaved_rows = list[RowReport]()
+        needs_retry = False
         try:
             async with aclosing(import_run.report()) as lines:
                 async for line in lines:
                     if context.stopping:
                         return
-                    if len(results) == limits.JOB_CHUNK:
-                        chunk, results = results, []
+                    if len(unsaved_rows) == limits.JOB_CHUNK:
+                        chunk, unsaved_rows = unsaved_rows, []
                         await self._add_results(context, chunk)
                         await context.throttle()
                     if not line.startswith(_SUMMARY_PREFIX):
                         row = _row_decoder.decode(line)
-                        is_interrupted = is_interrupted or _is_interrupted(row)
-                        results.append(row)
+                        needs_retry = needs_retry or _is_interrupted(row)
+                        unsaved_rows.append(row)
         finally:
             self._jobs.open_requests -= self._settings.current.import_in_flight
-            await self._add_results(context, results)
+            await self._add_results(context, unsaved_rows)
         context.progress.mails = import_run.mail_count
-        if is_interrupted:
+        if needs_retry:
             raise Problem("overloaded")
 
     async def _add_results(self, context: _Context, rows: list[RowReport]) -> None:
         """Add rows to the job's report.
 
-        Names are omitted if a personal data erasure has deleted the upload.
+        Erasing a person's data deletes the upload. From then on no names are stored, as one could be theirs.
         """
         results = [_job_result(row) for row in rows]
         people: dict[int, ListedPerson] = {
@@ -399,6 +405,7 @@ class ImportJobs:
 
     async def _upload_out(self, upload_id: str, overview: FileOverview, event: Event) -> UploadOut:
         has_prices = any(ticket_type.price_minor for ticket_type in event.spec.categories)
+        # An arrangement, such as "paid elsewhere", matters only if tickets cost money or need confirming.
         may_arrange = (has_prices or event.spec.holds is not None) and await self._supports_arrangements(
             event
         )
@@ -434,16 +441,18 @@ def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> I
             yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(allowed)})
         elif mapped.count(field) > 1:
             yield FieldFault(f"/columns/{column}", "twice")
-    type_keys = [ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is None]
-    if body.category and body.category not in type_keys:
-        yield FieldFault("/category", "wrong_value", {"expected": ", ".join(type_keys)})
-    keys = [ticket_type.key for ticket_type in event.spec.categories]
-    if not set((body.tickets or {}).values()) <= {"", *keys}:
-        yield FieldFault("/tickets", "wrong_value", {"expected": ", ".join(keys)})
+    main_type_keys = [
+        ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is None
+    ]
+    if body.category and body.category not in main_type_keys:
+        yield FieldFault("/category", "wrong_value", {"expected": ", ".join(main_type_keys)})
+    all_type_keys = [ticket_type.key for ticket_type in event.spec.categories]
+    if not set((body.tickets or {}).values()) <= {"", *all_type_keys}:
+        yield FieldFault("/tickets", "wrong_value", {"expected": ", ".join(all_type_keys)})
     for name in ("name", "email"):
         if name not in present_fields(mapped):
             yield FieldFault(f"/{name}", "not_chosen")
-    if "categories" not in mapped and not body.category and len(type_keys) > 1:
+    if "categories" not in mapped and not body.category and len(main_type_keys) > 1:
         yield FieldFault("/category", "not_chosen")
     date_fields = {
         f"answers.{question.key}"
@@ -458,13 +467,12 @@ def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> I
 
 
 def _is_interrupted(row: RowReport) -> bool:
-    """Whether a row needs a retry. A row that fails with an internal error is only reported."""
+    """Whether an outage or timeout hit the row, so that it needs a retry. Internal errors are not retried."""
     return row.result == "undecided" or (row.result == "failed" and row.problem != TYPE_PREFIX + INTERNAL)
 
 
 def _job_result(row: RowReport) -> ItemResult:
-    """Convert a row's report to a row of the job's report. Waitlisted rows are counted separately from
-    accepted ones."""
+    """Convert the importer's report of a row for the job, which counts waitlisted rows separately."""
     texts = [row.explanation or ""] if row.errors is UNSET else []
     faults = (*(row.errors or ()), *(row.warnings or ()))
     texts += [

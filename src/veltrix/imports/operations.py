@@ -53,6 +53,7 @@ _EXAMPLES: Final = {
     "text/csv": "name,email,categories\r\nAlan Turing,alan@example.org,regular\r\n",
 }
 _NDJSON_ALIAS: Final = "application/ndjson"
+# The allowed values of each query parameter. The operation below describes their meanings.
 _QUERY_VALUES: Final = {
     "dry_run": ("false", "true"),
     "unknown_columns": ("refuse", "ignore"),
@@ -81,6 +82,7 @@ class ImportOperations:
         self._meters = meters
         self._importer = importer
         self._isolation = isolation
+        # The number of imports that are running in this process, by organizer.
         self._running: Counter[str] = Counter()
 
     @Operation(
@@ -156,7 +158,7 @@ class ImportOperations:
         identity = self._submitter.request_identity(request, IMPORT_ROUTE)
         organizer = cached_event.event.organizer
         slots = settings.concurrent_imports_max
-        # One organizer cannot use all slots.
+        # Each running import takes a slot. If there are several, one is always left for other organizers.
         if self._running.total() >= slots or (slots > 1 and self._running[organizer] >= slots - 1):
             self._meters.request_rejected("imports_busy")
             raise Problem("imports_busy").retry_after(5)
@@ -174,6 +176,7 @@ class ImportOperations:
             release_slot()
             raise
         import_run = self._importer.prepare(ImportSpec(request, cached_event, identity, import_list, options))
+        # The rows are imported while the response is streamed, so the slot stays taken until it closes.
         return StreamingResponse(import_run.report, NDJSON.encode(), on_close=release_slot)
 
     async def _parse_file(
@@ -187,6 +190,7 @@ class ImportOperations:
         rows_max = self._settings.current.import_max_rows
         if is_ndjson(raw, labelled=media_type in (NDJSON, _NDJSON_ALIAS)):
             import_list = read_ndjson(raw, rows_max)
+            # Apply the payment arrangement, such as "paid elsewhere". For spreadsheets, the reader does this.
             for row in import_list.rows:
                 row.arrangement = options.arrangement
             return import_list
@@ -203,10 +207,10 @@ def _parse_options(query: Query) -> ImportOptions:
         if value not in _QUERY_VALUES[name]:
             raise invalid_query(name, "wrong_value", expected=", ".join(_QUERY_VALUES[name]))
     return ImportOptions(
-        query.get("dry_run") == "true",
-        query.get("unknown_columns", ""),
-        "again" in query,
-        query.get("dates", ""),
+        dry_run=query.get("dry_run") == "true",
+        unknown_columns=query.get("unknown_columns", ""),
+        reregister_cancelled="again" in query,
+        date_order=query.get("dates", ""),
         allow_missing_answers="unanswered" in query,
         quiet=query.get("mail") == "false",
         arrangement=Arrangement(query["arrangement"]) if "arrangement" in query else None,

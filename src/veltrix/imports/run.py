@@ -1,11 +1,13 @@
-"""Runs one import: validates its rows, skips those that are already registered, and registers the others.
+"""Runs one import of attendees, for the import request or the import job.
 
-The import request and the import job both use this module. Each row becomes a `Register` command whose id is
-derived from the import's idempotency key and the row number, so an interrupted import can be run again from
-the start.
+`ImportRun.report` first validates every parsed `ImportRow` into a `_ValidatedRow`. It then skips the rows
+that are already registered, submits a `Register` command for each other valid row, and yields a `RowReport`
+for every row. A dry run simulates the commands instead.
 
-An arrangement replaces the normal payment terms, for example for tickets paid elsewhere. In request bodies,
-`seats` are tickets, `category` is a ticket type and `spot` is a reserved seat.
+Row 7 of an import with the idempotency key "abc" gets the key "abc/7". A repeated key returns the stored
+result, so an interrupted import can be run again from the start.
+
+In request bodies, `seats` are tickets, `category` is a ticket type and `spot` is a reserved seat.
 """
 
 from __future__ import annotations
@@ -67,6 +69,7 @@ _RETRY_MAX_S: Final = 8.0
 _RETRY_S: Final = 0.5
 _BATCH_SIZE: Final = 100
 """Rows that are validated without a pause for other requests."""
+# Searches for duplicates are started in groups of this size, one group ahead of the current row.
 _PREFETCH_ROWS: Final = 32
 # The length at which a preview truncates names, addresses and ticket types.
 _PREVIEW_MAX_CHARS: Final = 254
@@ -89,6 +92,7 @@ class ImportOptions:
     quiet: bool = False
     """Whether to register people without mailing them."""
     arrangement: Arrangement | None = None
+    """What replaces the normal payment terms, such as "paid elsewhere", for rows that do not say."""
     guess: Guess = Guess.HEADINGS
     """How the columns for status, payment and party size are detected."""
 
@@ -101,6 +105,7 @@ class _ValidatedRow:
     problem: Problem | None = None
     body: RegisterBody | None = None
     identity: RowIdentity | None = None
+    """The values by which duplicates are detected. None if the row is invalid or skipped."""
     form_version: int = 0
     warnings: list[FieldFault] = field(default_factory=list)
     arrangement: Arrangement | UnsetType = UNSET
@@ -121,6 +126,7 @@ class _PreviewBody(msgspec.Struct):
 
 
 def _listed_person(row: _ValidatedRow) -> ListedPerson | UnsetType:
+    """Return the names and tickets that a dry run shows for a row, or `UNSET` if the row is unreadable."""
     try:
         body = msgspec.json.decode(row.source.raw, type=_PreviewBody)
     except (msgspec.DecodeError, RecursionError):
@@ -144,6 +150,7 @@ class ImportSpec(NamedTuple):
     http_request: HttpRequest
     cached_event: CachedEvent
     request: RequestIdentity
+    """The caller and the idempotency key, from which the rows' command ids are derived."""
     rows: ImportList
     options: ImportOptions
 
@@ -223,9 +230,11 @@ class ImportRun:
                 for question in cached_event.event.spec.form.questions
             }
             self._headings = question_labels | self._headings
+        # A list may contain choices that the form no longer offers, and cannot contain uploaded files.
         self._form = cached_event.event.spec.form.with_former_choices().with_deferrable_files()
         self.mail_count = 0
         """The number of recipients of the accepted rows."""
+        # `_prepare` sets the next four. Support depends on the version of the business rules in force.
         self._dry_run: DryRun | None = None
         self._seat_planner: SeatPlanner | None = None
         self._supports_arrangements = False
@@ -262,7 +271,11 @@ class ImportRun:
         yield _encoder.encode(summary_line) + b"\n"
 
     def _request_body(self, row: ImportRow) -> RegisterBody:
-        """Return a row's request. An export lists each member of a group ticket, even without answers."""
+        """Decode a fresh copy of the row's registration request.
+
+        A row with a registration id comes from our own export, which lists each member of a group ticket. The
+        later members must join the first one's group instead of starting their own, and may lack answers.
+        """
         body = row.body()
         if row.registration:
             type_keys = [ticket.category for ticket in body.seats]
@@ -275,46 +288,48 @@ class ImportRun:
 
     async def _validate_rows(self) -> list[_ValidatedRow]:
         rows = []
-        first_rows: dict[tuple[str, str], int] = {}
+        first_row_by_person: dict[tuple[str, str], int] = {}
         for index, row in enumerate(self._import_list.rows):
             if index % _BATCH_SIZE == 0:
                 await asyncio.sleep(0)
-            checked = _ValidatedRow(row)
-            rows.append(checked)
+            validated = _ValidatedRow(row)
+            rows.append(validated)
             if row.skip_reason is not None:
                 continue
             try:
-                checked.body, spec = self._request_body(row), self._cached_event.event.spec
-                # Sanitize a copy, because the fingerprint is made of the original.
+                validated.body, spec = self._request_body(row), self._cached_event.event.spec
+                # Sanitize a second copy, because retries are recognized by a hash of the unchanged body.
                 body = sanitize_body(self._request_body(row))
                 form, private_domains = self._form, self._settings.current.private_domains
-                email, checked.form_version = validate_registration(
+                email, validated.form_version = validate_registration(
                     body,
                     form,
                     spec,
                     private_domains,
                     incomplete=self._options.allow_missing_answers,
                 )
-                checked.identity = RowIdentity(
-                    self._cached_event.hashes.person(email),
-                    name_key(body.contact.name),
-                    tuple(sorted(ticket.category for ticket in with_whole_groups(spec, checked.body.seats))),
-                    self._submitter.command_id(self._request_of(row), self._cached_event),
-                    str(body.metadata.get(ORDER_KEY, "")),
+                validated.identity = RowIdentity(
+                    person=self._cached_event.hashes.person(email),
+                    name=name_key(body.contact.name),
+                    ticket_types=tuple(
+                        sorted(ticket.category for ticket in with_whole_groups(spec, validated.body.seats))
+                    ),
+                    command=self._submitter.command_id(self._request_of(row), self._cached_event),
+                    order=str(body.metadata.get(ORDER_KEY, "")),
                 )
-                checked.warnings = row.warnings + self._missing_answers(body, checked.form_version)
-                checked.warnings += self._missing_slots(body)
-                checked.arrangement = self._arrangement(row, body)
+                validated.warnings = row.warnings + self._missing_answers(body, validated.form_version)
+                validated.warnings += self._missing_slots(body)
+                validated.arrangement = self._arrangement(row, body)
                 person_key, row_number = (
-                    (checked.identity.person, checked.identity.name),
+                    (validated.identity.person, validated.identity.name),
                     row.sheet_row or row.number,
                 )
-                if first_rows.setdefault(person_key, row_number) != row_number:
-                    checked.warnings.append(
-                        FieldFault("/contact/name", "listed_before", {"row": first_rows[person_key]})
+                if first_row_by_person.setdefault(person_key, row_number) != row_number:
+                    validated.warnings.append(
+                        FieldFault("/contact/name", "listed_before", {"row": first_row_by_person[person_key]})
                     )
             except Problem as problem:
-                checked.problem = problem
+                validated.problem = problem
         return rows
 
     def _arrangement(self, row: ImportRow, body: RegisterBody) -> Arrangement | UnsetType:
@@ -345,7 +360,8 @@ class ImportRun:
         for index, ticket in enumerate(body.seats):
             if ticket.slot or (ticket_type := spec.ticket_type(ticket.category)) is None:
                 continue
-            if sum(row.count for row in spec.slot_rows if ticket_type.key in row.categories) > 1:
+            # A slot will be assigned automatically, which deserves a warning only if there is a choice.
+            if sum(slots.count for slots in spec.slot_rows if ticket_type.key in slots.categories) > 1:
                 return [FieldFault(f"/seats/{index}/slot", "slot_assigned")]
             # A ticket that is valid on no day admits only through its add-ons.
             if ticket_type.valid_days == () and not (ticket.timed_addons or ticket.addons):
@@ -369,7 +385,11 @@ class ImportRun:
     async def _process_rows(
         self, rows: list[_ValidatedRow], duplicates: DuplicateFinder, lock: HeldLock
     ) -> AsyncGenerator[RowReport, None]:
-        """Yield the result of each row. Rows are submitted in order, with a limit on undecided ones."""
+        """Yield the rows' reports in order, while a limited number of rows are processed concurrently.
+
+        If the preparation fails or the lock is lost, duplicates could go unnoticed. That `blocking_problem`
+        then fails all remaining valid rows.
+        """
         blocking_problem = (
             await self._prepare(rows, duplicates) if any(row.identity is not None for row in rows) else None
         )
@@ -406,7 +426,7 @@ class ImportRun:
                 task.cancel()
 
     async def _prepare(self, rows: list[_ValidatedRow], duplicates: DuplicateFinder) -> Problem | None:
-        """Wait until earlier registrations are visible. Returns a problem if that fails."""
+        """Wait until earlier registrations are visible, and load what the rows need. Return any failure."""
         try:
             await duplicates.wait_until_decided()
             self._supports_arrangements = await self._submitter.gateway.has_journal(
@@ -420,6 +440,7 @@ class ImportRun:
                 ticket.spot for row in rows if row.body for ticket in row.body.seats if ticket.spot
             ]
             if requested_seats and (hall := hall_of(event.spec)):
+                # Keep rows that name no seat from taking a seat that a later row asks for.
                 taken = await self._ports.queries.taken_seats(event.id)
                 self._seat_planner = SeatPlanner(event.spec, hall, [*taken, *requested_seats])
             if self._options.dry_run:
@@ -451,26 +472,28 @@ class ImportRun:
             return None, None
         return None, existing
 
-    async def _process_row(self, checked_row: _ValidatedRow, existing: Registration | None) -> RowReport:
-        row = checked_row.source
+    async def _process_row(self, validated: _ValidatedRow, existing: Registration | None) -> RowReport:
+        row = validated.source
         http_request = self._http_request
         try:
             if row.skip_reason is not None:
-                report = self._refusal_report(row, None, [row.skip_reason])
+                report = self._refusal_report(row, refusal=None, faults=[row.skip_reason])
             elif row.unknown_ticket_types:
                 report = self._unknown_ticket_type_report(row)
             elif row.is_inactive and existing is None and not self._options.reregister_cancelled:
-                report = self._refusal_report(row, None, [FieldFault("/status", "had_ended")])
-            elif checked_row.problem is not None:
-                raise checked_row.problem
+                report = self._refusal_report(row, refusal=None, faults=[FieldFault("/status", "had_ended")])
+            elif validated.problem is not None:
+                raise validated.problem
             elif existing is not None:
                 report = self._duplicate_report(row, existing)
-            elif checked_row.arrangement is not UNSET and not self._supports_arrangements:
-                report = self._refusal_report(row, None, [FieldFault("/paid", "needs_upgrade")])
+            elif validated.arrangement is not UNSET and not self._supports_arrangements:
+                report = self._refusal_report(
+                    row, refusal=None, faults=[FieldFault("/paid", "needs_upgrade")]
+                )
             elif self._dry_run is not None:
-                report = await self._simulate_row(self._dry_run, checked_row)
+                report = await self._simulate_row(self._dry_run, validated)
             else:
-                report = await self._register_row(checked_row)
+                report = await self._register_row(validated)
         except Problem as problem:
             report = problem_report(row.number, problem, http_request.language, self._headings)
         except Exception:
@@ -479,21 +502,22 @@ class ImportRun:
         if row.sheet_row:
             report.sheet_row = row.sheet_row
         if self._options.dry_run:
-            report.person = _listed_person(checked_row)
-        if report.result == "accepted" and checked_row.body is not None:
-            tickets = checked_row.body.seats
+            report.person = _listed_person(validated)
+        if report.result == "accepted" and validated.body is not None:
+            tickets = validated.body.seats
             attendee_emails = {
                 ticket.attendee.email
                 for ticket in tickets
                 if ticket.attendee is not None and ticket.attendee.email
             }
-            self.mail_count += len(attendee_emails | {checked_row.body.contact.email})
-        if checked_row.warnings and report.result == "accepted":
+            self.mail_count += len(attendee_emails | {validated.body.contact.email})
+        if validated.warnings and report.result == "accepted":
+            # Older business rules cannot record a partial payment, so "the rest is due" would be untrue.
             warnings = [
                 FieldFault(fault.field, "part_unrecorded", fault.params)
                 if fault.code == "rest_due" and not self._supports_partial_payments
                 else fault
-                for fault in checked_row.warnings
+                for fault in validated.warnings
             ]
             report.warnings = explain_cells(warnings, http_request.language, self._headings)
         return report
@@ -513,12 +537,13 @@ class ImportRun:
         if self._seat_planner:
             self._seat_planner.fill_seat_requests(envelope.body)
         if row.source.amount_paid and self._supports_partial_payments:
+            # Record what was paid outside Veltrix, in minor units: 12.50 euros become 1250.
             digits = MINOR_DIGITS.get(cached_event.event.spec.categories[0].currency, 2)
             envelope.body.covered_minor = min(
                 int(row.source.amount_paid.scaleb(digits)), limits.PRICE_MAX_MINOR
             )
         outcome = await self._submit(envelope)
-        if isinstance(outcome, QueuedCommand):
+        if isinstance(outcome, QueuedCommand):  # not decided in time: report where to ask for the result
             path = self._links.decision_path(
                 envelope.id, outcome.partition, outcome.offset, envelope.fingerprint
             )
@@ -546,8 +571,7 @@ class ImportRun:
         )
 
     async def _submit(self, envelope: Envelope) -> DecidedCommand | QueuedCommand:
-        """Submit a command and wait for its decision. Retries with exponential backoff after a 503, as any
-        client would."""
+        """Submit a command and wait for its decision, retrying with exponential backoff after a 503."""
         delay_s = _RETRY_S
         while True:
             if self._state.stopping:

@@ -1,8 +1,10 @@
-"""The background job that exports a month for accounting: an archive of all invoices and credit notes, and a
-workbook with their totals.
+"""The background job that exports a month for the organizer's accountant.
 
-The workbook also lists the month's payments and refunds, so that they can be reconciled with the documents.
-The API calls the export "books", and a bank payment that is not yet matched to an order a "question".
+The API calls the export "books".
+
+The result is a ZIP archive of the month's documents (invoices and credit notes), and a workbook with their
+totals and the month's payments and refunds. The first export of a past month closes that month, which freezes
+its figures.
 """
 
 from __future__ import annotations
@@ -107,12 +109,15 @@ class AccountingExport:
             return 0
         report = books.report
         context.job.done, context.job.total = 0, len(report.documents)
+        # The job's progress also carries a summary for the organizer: tax totals, and what is still open.
         progress.taxes, progress.taxes_uninvoiced, progress.taxes_together = report.taxes()
         listed = report.open_invoices(language)[: limits.OPEN_INVOICES_LISTED]
         progress.open_invoices = [summary for _, summary in listed]
+        # "Questions" are bank payments that are not yet matched to an order. `UNSET` omits an empty field.
         progress.open_questions = (
             await self._unmatched_payments.count_open_in_month(context.organizer, params.month) or UNSET
         )
+        # The accounts at payment providers whose statements could not be read.
         progress.missing_statements = [
             name for name, is_read in books.provider.statements.items() if not is_read
         ] or UNSET
@@ -133,8 +138,8 @@ class AccountingExport:
         self, context: _Context, documents: Sequence[ReportDocument], workbook: bytes
     ) -> AsyncIterator[bytes]:
         """Yield the chunks of a ZIP archive with the workbook and the PDF and XML files of all documents."""
-        sink = ArchiveBuffer()
-        with zipfile.ZipFile(sink, "w") as archive:
+        buffer = ArchiveBuffer()
+        with zipfile.ZipFile(buffer, "w") as archive:
             archive.writestr(f"{context.params.month}.xlsx", workbook)
             for batches in _batches(documents):
                 await context.throttle()
@@ -150,16 +155,18 @@ class AccountingExport:
                     )
                 )
                 for batch, render_inputs, pdfs in zip(batches, inputs_by_batch, rendered, strict=True):
-                    # A document whose texts are no longer retained gets no files.
+                    # `texts` is None once a document's personal data is deleted. It then gets no files.
                     retained = [document.invoice for document in batch if document.texts is not None]
                     await _add_files(archive, retained, render_inputs, pdfs)
                     context.job.done += len(batch)
-                yield sink.drain()
-        yield sink.drain()
+                yield buffer.drain()
+        yield buffer.drain()
 
 
 async def _render_inputs(documents: Sequence[ReportDocument]) -> list[InvoiceRenderInput]:
-    """Build the render input of each retained document, yielding to other tasks in between."""
+    """Build the render input of each document that still has its texts, letting other tasks run in
+    between.
+    """
     render_inputs = []
     for document in documents:
         if document.texts is not None:
@@ -182,7 +189,10 @@ async def _add_files(
 
 
 def _batches(documents: Sequence[ReportDocument]) -> Iterator[list[list[ReportDocument]]]:
-    """Yield up to two batches of documents at a time, all of the same event, to be rendered concurrently."""
+    """Yield up to two batches at a time, which are rendered concurrently with one event's branding.
+
+    `documents` must be sorted by event, so that `same_event` is always a prefix of `candidates`.
+    """
     start = 0
     while start < len(documents):
         candidates = documents[start : start + 2 * limits.INVOICE_RENDER_BATCH]

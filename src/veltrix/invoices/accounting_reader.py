@@ -1,8 +1,12 @@
 """Collects the data (the "books") of the monthly accounting export, and closes the month if it is over.
 
-Invoices come from the stored registrations, charges and payments from the journal, and fees and payouts from
-the payment providers' statements. Closing a month stores the journal position that was read, so later exports
-show the same figures. Long loops await `give_way` to let other work run.
+Invoices come from the stored registrations, and fees and payouts from the payment providers' statements.
+Charges and payments come from the journal, the list of all movements of money. Each journal row points, by
+`partition` and `seq`, to the fact that caused it: a recorded change with a snapshot of the registration.
+
+Suppose that March is first exported on 2 April. That closes March: a `Closing` stores how far the journal was
+read, so that later exports show the same figures. A March payment that is recorded on 5 April is booked in
+April. Long loops await `give_way` to let other work run.
 """
 
 from __future__ import annotations
@@ -125,25 +129,28 @@ class BooksReader:
         )
         async for rows in self._rows_by_fact(organizer, give_way):
             report.add_fact(rows)
-        lines = cash_lines(await self._with_details(report.cash_entries, events, give_way))
+        month_cash_lines = cash_lines(await self._with_details(report.cash_entries, events, give_way))
         provider_balance = ProviderBalance(
             month,
             is_read_by_account,
-            lines,
+            month_cash_lines,
             # Months closed by release 0.9.0 or earlier did not list the causes of a difference.
             is_itemized=closing is None or closing.is_itemized or bool(late_statements),
         )
         async for page in self._statements.rows.records.pages(organizer):
-            for row in (record.value for record in page):
-                if row.recorded_ms <= cutoff_ms or row.account_id in late_statements:
-                    provider_balance.add_row(row, closed_months.month_of_provider_row(row))
+            for provider_row in (record.value for record in page):
+                # Rows fetched after closing must not change the month, unless their statement was missing.
+                if provider_row.recorded_ms <= cutoff_ms or provider_row.account_id in late_statements:
+                    provider_balance.add_row(provider_row, closed_months.month_of_provider_row(provider_row))
             await give_way()
         if should_close and not await self._closings.add(
             organizer, closed_months, report.closing(cutoff_ms, is_read_by_account), now_ms
         ):
             return None
         unaccounted = await self._unaccounted_lines(organizer, month, events)
-        return Books(report, lines, unaccounted, provider_balance, await self._load_buyers(report, give_way))
+        return Books(
+            report, month_cash_lines, unaccounted, provider_balance, await self._load_buyers(report, give_way)
+        )
 
     async def _late_statements(
         self, organizer: str, closed: ClosedMonths, closing: Closing
@@ -158,10 +165,11 @@ class BooksReader:
         return {account: True for account in awaited if is_read.get(account)}
 
     async def _load_buyers(self, report: MonthlyReport, give_way: Throttle) -> dict[str, Buyer]:
-        rows = {listed.sale.order: listed.row for listed in report.sales}
-        rows |= {amount.order: amount.row for amount in report.open_amounts()}
+        """Return the buyer of each order that the report lists, by order id."""
+        row_by_order = {listed.sale.order: listed.row for listed in report.sales}
+        row_by_order |= {amount.order: amount.row for amount in report.open_amounts()}
         buyers = {}
-        for order, row in rows.items():
+        for order, row in row_by_order.items():
             _, buyers[order] = await self._load_buyer(FactPosition(row.partition, row.seq), order)
             if len(buyers) % limits.JOB_CHUNK == 0:
                 await give_way()
@@ -170,6 +178,7 @@ class BooksReader:
     async def _unaccounted_lines(
         self, organizer: str, month: str, events: Mapping[str, Event]
     ) -> list[UnaccountedLine]:
+        # This money belongs to no event, so its day is taken in the time zone of the oldest event.
         zone = min(events.values(), key=lambda event: event.created_ms).spec.time_zone if events else "UTC"
         lines = [
             UnaccountedLine(day, entry, item)
@@ -187,7 +196,7 @@ class BooksReader:
     ) -> tuple[list[ReportDocument], dict[str, str]]:
         """Return all invoices and credit notes of the events, and the result of `_invoiced_orders`."""
         documents: list[ReportDocument] = []
-        received: dict[str, tuple[str, int]] = {}
+        invoice_by_transferred_order: dict[str, tuple[str, int]] = {}
         for event in events:
             async for page in registration_pages(self._ports.queries, Filter(event.id)):
                 invoiced = [registration for registration in page if registration.invoices]
@@ -195,12 +204,14 @@ class BooksReader:
                 for registration, own_texts in zip(invoiced, all_texts, strict=True):
                     for invoice, texts in zip(registration.invoices or (), own_texts, strict=True):
                         order = order_of_invoice(registration, invoice)
+                        # Older releases split an invoice when a ticket was transferred. The recipient's part
+                        # is not a document of its own.
                         if invoice.received:
-                            received[order] = event.id, invoice.number
+                            invoice_by_transferred_order[order] = event.id, invoice.number
                         else:
                             documents.append(ReportDocument(event, registration.id, order, invoice, texts))
                 await give_way()
-        return documents, _invoiced_orders(received, documents)
+        return documents, _invoiced_orders(invoice_by_transferred_order, documents)
 
     async def _rows_by_fact(self, organizer: str, give_way: Throttle) -> AsyncIterator[list[JournalRow]]:
         """Yield the organizer's journal rows, grouped by the fact (state change) that caused them."""
@@ -220,6 +231,7 @@ class BooksReader:
     async def _with_details(
         self, entries: Sequence[CashEntry], events: Mapping[str, Event], give_way: Throttle
     ) -> list[tuple[CashEntry, CashDetails]]:
+        """Pair each entry with its references and payer, which are loaded once for each payment or refund."""
         details: dict[tuple[FactPosition, str], CashDetails] = {}
         described = []
         for cash in entries:
@@ -237,28 +249,33 @@ class BooksReader:
         If no buyer was recorded, the ticket holder at that time is used instead.
         """
         queries, (partition, seq) = self._ports.queries, fact
+        # Read exactly this fact: the first one after `seq - 1`.
         (numbered,) = await queries.facts(partition, seq - 1, 1)
-        original = numbered.fact.registration
-        assert original is not None, "only facts about a registration have rows"
-        current = await queries.registration(original.id) or original
+        snapshot = numbered.fact.registration
+        assert snapshot is not None, "only facts about a registration have rows"
+        current = await queries.registration(snapshot.id) or snapshot
         buyer = await find_buyer(queries, current, order)
+        # `box` is the encrypted personal data, which contains the name.
         event_id, payload = (
-            (original.event, original.box) if buyer is None else (buyer.registration.event, buyer.box)
+            (snapshot.event, snapshot.box) if buyer is None else (buyer.registration.event, buyer.box)
         )
-        (payer,) = await decrypt_payloads(self._ports.vault, event_id, [payload])
-        return original, Buyer("" if payer is None else payer.name, payment_reference(original, order))
+        (person,) = await decrypt_payloads(self._ports.vault, event_id, [payload])
+        return snapshot, Buyer("" if person is None else person.name, payment_reference(snapshot, order))
 
     async def _load_details(self, event: Event, cash: CashEntry) -> CashDetails:
-        original, (name, own_reference) = await self._load_buyer(cash.origin, cash.entry.payer)
-        references = _references(event, original)
+        snapshot, (name, order_reference) = await self._load_buyer(cash.origin, cash.entry.payer)
+        references = _references(event, snapshot)
+        # Prefer the account holder's name from an imported bank statement, unless the buyer was erased.
         if name and is_imported_reference(bank_reference := references.get(cash.entry.payment, "")):
-            transfer = (await self._accounts.transfers(event.organizer, [bank_reference])).get(bank_reference)
-            name = (transfer and transfer.holder) or name
+            bank_transfer = (await self._accounts.transfers(event.organizer, [bank_reference])).get(
+                bank_reference
+            )
+            name = (bank_transfer and bank_transfer.holder) or name
         return CashDetails(
             references.get(cash.entry.refund or cash.entry.payment, ""),
-            own_reference,
+            order_reference,
             name,
-            is_legacy=original.account is UNSET,
+            is_legacy=snapshot.account is UNSET,
         )
 
 
@@ -277,10 +294,13 @@ def _invoiced_orders(
     `received` maps such an order to the event id and number of the invoice that lists its tickets. Chains of
     several transfers are followed to their start.
     """
-    orders = {(document.event.id, document.invoice.number): document.order for document in documents}
+    order_by_invoice = {
+        (document.event.id, document.invoice.number): document.order for document in documents
+    }
     first_orders: dict[str, str] = {}
-    for order, invoice in sorted(received.items(), key=lambda item: item[1]):
-        previous = orders.get(invoice, order)
+    # Earlier invoices come first, so in a chain from A to B to C, B is resolved to A before C is read.
+    for order, invoice_key in sorted(received.items(), key=lambda item: item[1]):
+        previous = order_by_invoice.get(invoice_key, order)
         first_orders[order] = first_orders.get(previous, previous)
     return first_orders
 

@@ -1,9 +1,11 @@
-"""Computes a ticket's schedule: the periods in which the ticket is valid.
+"""Computes when a ticket is valid, for pages, mails, documents, calendars and check-in.
 
-A period is the whole event, one day of a multi-day event, or a slot (a bookable time, such as a workshop).
-Consecutive slots form a row. A ticket type with `valid_days == ()` is valid only for its slots. Pages, mails,
-documents, calendars and check-in all use these functions. `Registration.seats` holds tickets and
-add-ons, and `category` is a ticket type.
+Suppose that somebody buys a Saturday ticket for a weekend festival, and an add-on for the workshop at 14:00.
+The ticket's schedule then has two entries: the day (Saturday) and the slot (the booked workshop time). All
+times at which the workshop is offered, such as 13:00, 14:00 and 15:00, form a slot row.
+
+Add-ons are `Ticket` objects too, and `Registration.seats` lists both. An add-on's `addon.ticket` is the
+number of the ticket that it belongs to.
 """
 
 from __future__ import annotations
@@ -22,13 +24,14 @@ class ScheduleEntry(NamedTuple):
     """One period in which a ticket is valid."""
 
     period: Day
-    """The times of the slot, the day or the whole event. For the whole event, the key is empty."""
+    """The start and end. A `Day` also represents a slot, or the whole event if its key is empty."""
     seat: Ticket
     """The ticket or add-on that grants admission in this period."""
     slot: Slot | None = None
 
     @property
     def day(self) -> str | None:
+        """The key of the day on which the period lies; None or "" if the event has no separate days."""
         return self.period.key if self.slot is None else self.slot.row.day
 
 
@@ -41,19 +44,21 @@ def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket)
     if own_entry := slot_entry(spec, ticket):
         entries = [own_entry]
     elif ticket.donation or (ticket_type is not None and ticket_type.valid_days == ()):
+        # A donation admits nobody. A ticket type without valid days admits only to booked slots.
         entries = []
     elif spec.days:
+        # A day may require an add-on, so the types of the ticket's add-ons count too.
         type_keys = {ticket.category, *registration.admitted_to(ticket.number)}
         entries = [ScheduleEntry(day, ticket) for day in spec.days if spec.day_admits(day.key, type_keys)]
     else:
         entries = [ScheduleEntry(Day("", spec.starts_local, spec.ends_local), ticket)]
-    addons = [
+    addon_entries = [
         entry
         for item in sorted_by_slot(spec, registration.seats)
         if item.addon and item.addon.ticket == ticket.number and item.has_place
         if (entry := slot_entry(spec, item))
     ]
-    return entries + addons
+    return entries + addon_entries
 
 
 def sorted_by_slot(spec: EventSpec, tickets: Iterable[Ticket]) -> list[Ticket]:
@@ -71,7 +76,7 @@ def slot_entry(spec: EventSpec, ticket: Ticket) -> ScheduleEntry | None:
 def party_schedule(
     spec: EventSpec, registration: Registration, numbers: Collection[int] = ()
 ) -> list[ScheduleEntry]:
-    """Return the merged, sorted schedule of the tickets in `numbers`, by default of all active tickets."""
+    """Return the merged, sorted schedule of the tickets with these numbers, by default of all active ones."""
     entries: dict[str, ScheduleEntry] = {}
     for ticket in [
         ticket for ticket in registration.seats if ticket.number in numbers
@@ -96,11 +101,14 @@ def slots_span(entries: Sequence[ScheduleEntry]) -> Day | None:
 
 
 def as_scheduled(spec: EventSpec, entries: Sequence[ScheduleEntry]) -> EventSpec:
-    """Return the event spec narrowed to the times of `entries`, even if those days are all cancelled."""
+    """Return a copy of the event that starts and ends with this schedule, as its attendee sees the event.
+
+    For a Saturday ticket, a weekend festival becomes an event on Saturday, even if Saturday is cancelled.
+    """
     if span := slots_span(entries):
         return spec.on_day(span)
-    keys = {entry.day for entry in entries}
-    days = [day for day in spec.days if day.key in keys]
+    day_keys = {entry.day for entry in entries}
+    days = [day for day in spec.days if day.key in day_keys]
     if len(days) in (0, len(spec.days)):
         return spec
     return replace(spec, starts_local=days[0].starts_local, ends_local=days[-1].ends_local).with_days(days)
@@ -112,19 +120,17 @@ def scheduled_for(registration: Registration, spec: EventSpec, numbers: Collecti
 
 
 def has_only_cancelled_days(scheduled: EventSpec) -> bool:
-    """Whether all days of a result of `as_scheduled` are cancelled.
-
-    An event itself keeps at least one day.
-    """
+    """Whether all days of a ticket are cancelled. `scheduled` is the event as narrowed by `as_scheduled`."""
     return bool(scheduled.days) and not scheduled.scheduled_days()
 
 
 def allowed_check_ins(
     spec: EventSpec, check_in_list: CheckInList, registration: Registration, ticket: Ticket
 ) -> int | None:
-    """Return how often a check-in list admits the ticket: 0 means unlimited, and None means never.
+    """Return how often a check-in list admits the ticket: None for never, and 0 for unlimited.
 
-    The check-in list of a slot row admits the ticket once for each slot that the ticket has in that row.
+    The check-in list of a day or a slot row has the same key as that day or row. A row's list admits the
+    ticket once for each slot that it has booked in the row.
     """
     if not check_in_list.admits(registration.admitted_to(ticket.number)):
         return None
@@ -140,7 +146,8 @@ def allowed_check_ins(
 def ticket_type_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Day] | None:
     """Return the days, including cancelled days, on which the ticket type or any of its add-ons is valid.
 
-    Return None if the ticket type is not restricted by day.
+    Return None where days do not apply: to add-ons, donations and slot-only tickets, and at events that sell
+    no day tickets.
     """
     if (
         not ticket_type
@@ -149,10 +156,10 @@ def ticket_type_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Da
         or not spec.has_day_tickets
     ):
         return None
-    if not ticket_type.admits:
+    if not ticket_type.admits:  # a donation
         return None
-    keys = [ticket_type.key, *(addon.key for addon in spec.categories if addon.adds_to(ticket_type.key))]
-    return [day for day in spec.days if spec.day_admits(day.key, keys)]
+    type_keys = [ticket_type.key, *(addon.key for addon in spec.categories if addon.adds_to(ticket_type.key))]
+    return [day for day in spec.days if spec.day_admits(day.key, type_keys)]
 
 
 def has_no_day_left(spec: EventSpec, ticket_type: TicketType, now_ms: int) -> bool:
@@ -163,15 +170,18 @@ def has_no_day_left(spec: EventSpec, ticket_type: TicketType, now_ms: int) -> bo
 
 
 def overlapping_slots(spec: EventSpec, registration: Registration, ticket: Ticket) -> list[Slot]:
-    """Return the slots of sibling add-ons that overlap this add-on's slot, as after a row is rescheduled."""
+    """Return the slots of the same ticket's other add-ons that overlap the slot of the add-on `ticket`.
+
+    Such overlaps arise when the organizer reschedules slots that are already booked.
+    """
     if not (ticket.active and ticket.addon and (own_slot := find_slot(spec, ticket.slot))):
         return []
-    others = (
+    other_slots = (
         find_slot(spec, other.slot)
         for other in registration.active_tickets()
         if other.addon and other.addon.ticket == ticket.addon.ticket and other.number != ticket.number
     )
-    return [slot for slot in others if slot and slot.overlaps(own_slot)]
+    return [slot for slot in other_slots if slot and slot.overlaps(own_slot)]
 
 
 def closed_slots(spec: EventSpec, registration: Registration) -> set[str]:
@@ -180,10 +190,10 @@ def closed_slots(spec: EventSpec, registration: Registration) -> set[str]:
     return {slot.key for slot in slots if slot and slot.is_closed}
 
 
-def tickets_in_slots(registration: Registration, slots: Collection[str]) -> set[int]:
+def tickets_in_slots(registration: Registration, slot_keys: Collection[str]) -> set[int]:
     """Return the numbers of the active tickets and add-ons in these slots, and of those tickets' add-ons."""
     tickets = registration.active_tickets()
-    numbers = {ticket.number for ticket in tickets if ticket.slot in slots}
+    numbers = {ticket.number for ticket in tickets if ticket.slot in slot_keys}
     return numbers | {ticket.number for ticket in tickets if ticket.addon and ticket.addon.ticket in numbers}
 
 
@@ -212,7 +222,7 @@ def has_begun_slot(spec: EventSpec, tickets: Iterable[Ticket], now_ms: int) -> b
 
 
 def addons_without_slot(registration: Registration) -> list[Ticket]:
-    """The add-ons that did not get their slot."""
+    """Return the add-ons whose slot was full: those on its waitlist, and those that were turned down."""
     return [
         ticket
         for ticket in registration.seats

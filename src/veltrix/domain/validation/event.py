@@ -1,12 +1,11 @@
 """Validates an event's specification, and changes to it.
 
-Each `Fault` has a field path, an error code and the parameters of its message: `given` is the invalid value,
-and `least` and `most` are bounds. The HTTP API validates first, to report all faults at once. The rules
-validate again when the command is decided, because only then is the current state known.
+The HTTP API validates first, to report all faults at once. The business rules validate again when they apply
+the change, because only then is the event's current state known.
 
-In the specification, `categories` are ticket types, `card` holds the terms of a multi-visit pass, a pool is a
-capacity shared by ticket types, and `after` names the previous price step of a ticket type. Tax rates and
-access codes' percentage discounts are in basis points, so 10,000 is 100%.
+A `Fault` has a field path, an error code and the parameters of its message: `given` is the invalid value, and
+`least` and `most` are bounds. Ticket types are stored as `categories`, and take their seats from pools of
+capacity. Tax rates and the percentages of access codes are in basis points, so 10,000 is 100%.
 """
 
 from __future__ import annotations
@@ -79,7 +78,7 @@ def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_CATEGORY_MAX) 
         *_check_invitations(spec),
         *_check_draw(spec),
         *check_admits(spec),
-        # Older settings are checked above, in an order that replaying old decisions depends on.
+        # Newer settings come last, because replaying old commands must report faults in the same order.
         *_check_ranges(spec, *(name for name in SETTINGS if SETTINGS[name].since > limits.BASE_RULES)),
     ]
 
@@ -100,47 +99,49 @@ def check_change(
         faults.append(Fault("slug", "slug_fixed", {"given": old.slug}))
     if not published:
         return faults
-    rows = {row.key: row for row in new.slot_rows}
+    new_rows = {row.key: row for row in new.slot_rows}
     for row in old.slot_rows:
-        new_row = rows.get(row.key)
+        new_row = new_rows.get(row.key)
         if new_row is None or new_row.count < row.count or new.is_addon_row(new_row) != old.is_addon_row(row):
             faults.append(Fault("programme", "slots_missing", {"given": row.key}))
-    pools = {pool.key for pool in new.pools}
+    new_pool_keys = {pool.key for pool in new.pools}
     faults.extend(
-        Fault("pools", "pool_missing", {"given": pool.key}) for pool in old.pools if pool.key not in pools
+        Fault("pools", "pool_missing", {"given": pool.key})
+        for pool in old.pools
+        if pool.key not in new_pool_keys
     )
-    for before in old.categories:
-        after = new.ticket_type(before.key)
-        if after is None:
-            faults.append(Fault("categories", "category_missing", {"given": before.key}))
+    for old_type in old.categories:
+        new_type = new.ticket_type(old_type.key)
+        if new_type is None:
+            faults.append(Fault("categories", "category_missing", {"given": old_type.key}))
             continue
-        if after.pools != before.pools:
-            faults.append(Fault(f"categories.{before.key}.pools", "pools_fixed"))
-        if (after.addon_to is None) != (before.addon_to is None):
-            faults.append(Fault(f"categories.{before.key}.addon_to", "published_fixed"))
+        if new_type.pools != old_type.pools:
+            faults.append(Fault(f"categories.{old_type.key}.pools", "pools_fixed"))
+        if (new_type.addon_to is None) != (old_type.addon_to is None):
+            faults.append(Fault(f"categories.{old_type.key}.addon_to", "published_fixed"))
         faults.extend(
-            Fault(f"categories.{before.key}.{name}", "published_fixed")
+            Fault(f"categories.{old_type.key}.{name}", "published_fixed")
             for name in ("currency", "card", "admits")
-            if getattr(after, name) != getattr(before, name)
+            if getattr(new_type, name) != getattr(old_type, name)
         )
     return faults
 
 
-def _check_text(name: str, text: Text, maximum: int) -> Iterator[Fault]:
+def _check_text(path: str, text: Text, maximum: int) -> Iterator[Fault]:
     if not text.values:
-        yield Fault(name, "no_text")
+        yield Fault(path, "no_text")
         return
     if len(text.values) > limits.LANGUAGES_MAX:
-        yield Fault(name, "many_languages", {"count": len(text.values), "most": limits.LANGUAGES_MAX})
+        yield Fault(path, "many_languages", {"count": len(text.values), "most": limits.LANGUAGES_MAX})
     if text.default not in text.values:
-        yield Fault(f"{name}.default", "default_no_text", {"given": text.default})
+        yield Fault(f"{path}.default", "default_no_text", {"given": text.default})
     for tag, value in text.values.items():
         if not _LANGUAGE_TAG.fullmatch(tag):
-            yield Fault(f"{name}.values", "language_tag", {"given": tag})
+            yield Fault(f"{path}.values", "language_tag", {"given": tag})
         if not value.strip():
-            yield Fault(f"{name}.values.{tag}", "blank_text")
+            yield Fault(f"{path}.values.{tag}", "blank_text")
         if len(value) > maximum:
-            yield Fault(f"{name}.values.{tag}", "many_characters", {"count": len(value), "most": maximum})
+            yield Fault(f"{path}.values.{tag}", "many_characters", {"count": len(value), "most": maximum})
 
 
 def _check_identity(spec: EventSpec) -> Iterator[Fault]:
@@ -214,7 +215,7 @@ def _check_days(spec: EventSpec) -> Iterator[Fault]:
             yield Fault(f"days.{index}.starts_local", code, {"local_time": previous.starts_local})
     if not scheduled:
         yield Fault("days", "no_day_left")
-    elif spec.with_days(days) != spec:
+    elif spec.with_days(days) != spec:  # the event's start and end must be those of its days
         yield Fault("starts_local", "follows_days")
 
 
@@ -237,18 +238,18 @@ def _check_times(spec: EventSpec) -> Iterator[Fault]:
         yield from _check_window(f"windows.{index}", window)
 
 
-def _check_window(name: str, window: Window) -> Iterator[Fault]:
+def _check_window(path: str, window: Window) -> Iterator[Fault]:
     if not all(0 <= instant <= _INSTANT_MAX_MS for instant in (window.opens_ms or 0, window.closes_ms or 0)):
-        yield Fault(name, "window_out_of_range")
+        yield Fault(path, "window_out_of_range")
     if window.opens_ms is not None and window.closes_ms is not None and window.closes_ms <= window.opens_ms:
-        yield Fault(name, "window_reversed")
+        yield Fault(path, "window_reversed")
 
 
 def _check_capacity(spec: EventSpec, max_pools: int) -> Iterator[Fault]:
     if not 1 <= len(spec.pools) <= limits.POOLS_MAX:
         yield Fault("pools", "entries_out_of_range", {"count": len(spec.pools), "most": limits.POOLS_MAX})
-    keys = {pool.key for pool in spec.pools}
-    if len(keys) != len(spec.pools):
+    pool_keys = {pool.key for pool in spec.pools}
+    if len(pool_keys) != len(spec.pools):
         yield Fault("pools", "pool_twice")
     for pool in spec.pools:
         if not _KEY.fullmatch(pool.key):
@@ -268,73 +269,75 @@ def _check_capacity(spec: EventSpec, max_pools: int) -> Iterator[Fault]:
     if len({ticket_type.key for ticket_type in spec.categories}) != len(spec.categories):
         yield Fault("categories", "category_twice")
     for ticket_type in spec.categories:
-        yield from _check_ticket_type(ticket_type, keys, max_pools)
+        yield from _check_ticket_type(ticket_type, pool_keys, max_pools)
 
 
-def _check_ticket_type(ticket_type: TicketType, pools: set[str], max_pools: int) -> Iterator[Fault]:
-    name = f"categories.{ticket_type.key}"
+def _check_ticket_type(ticket_type: TicketType, pool_keys: set[str], max_pools: int) -> Iterator[Fault]:
+    path = f"categories.{ticket_type.key}"
     if not _KEY.fullmatch(ticket_type.key):
         yield Fault("categories", "invalid_key", {"given": ticket_type.key})
-    yield from _check_text(f"{name}.title", ticket_type.title, limits.TEXT_MAX_CHARS)
+    yield from _check_text(f"{path}.title", ticket_type.title, limits.TEXT_MAX_CHARS)
+    # A donation admits nobody, and so needs no pool.
     if ticket_type.admits and not 1 <= len(ticket_type.pools) <= max_pools:
         yield Fault(
-            f"{name}.pools",
+            f"{path}.pools",
             "pools_of_category",
             {"count": len(ticket_type.pools), "most": max_pools},
         )
     if len(set(ticket_type.pools)) != len(ticket_type.pools):
-        yield Fault(f"{name}.pools", "pool_named_twice")
+        yield Fault(f"{path}.pools", "pool_named_twice")
     for pool in ticket_type.pools:
-        if pool not in pools:
-            yield Fault(f"{name}.pools", "no_pool", {"given": pool})
+        if pool not in pool_keys:
+            yield Fault(f"{path}.pools", "no_pool", {"given": pool})
     if not 0 <= ticket_type.price_minor <= limits.PRICE_MAX_MINOR:
-        yield Fault(f"{name}.price_minor", "price_out_of_range", {"given": ticket_type.price_minor})
+        yield Fault(f"{path}.price_minor", "price_out_of_range", {"given": ticket_type.price_minor})
     if not _CURRENCY.fullmatch(ticket_type.currency):
-        yield Fault(f"{name}.currency", "currency_code", {"given": ticket_type.currency})
+        yield Fault(f"{path}.currency", "currency_code", {"given": ticket_type.currency})
     if ticket_type.window is not None:
-        yield from _check_window(f"{name}.window", ticket_type.window)
+        yield from _check_window(f"{path}.window", ticket_type.window)
     if ticket_type.card is not None:
-        yield from _check_pass(f"{name}.card", ticket_type)
+        yield from _check_pass(f"{path}.card", ticket_type)
 
 
-def _check_pass(name: str, ticket_type: TicketType) -> Iterator[Fault]:
+def _check_pass(path: str, ticket_type: TicketType) -> Iterator[Fault]:
+    """Validate the terms of a multi-visit pass, which are stored as `card`."""
     terms = ticket_type.card
     assert terms is not None, "only passes are checked"
     if ticket_type.addon_to is not None:
-        yield Fault(name, "no_card_addon")
+        yield Fault(path, "no_card_addon")
     if not 1 <= terms.visits <= limits.CARD_VISITS_MAX:
         yield Fault(
-            f"{name}.visits",
+            f"{path}.visits",
             "outside_one_to",
             {"given": terms.visits, "most": limits.CARD_VISITS_MAX},
         )
     if not 1 <= terms.months <= limits.CARD_MONTHS_MAX:
         yield Fault(
-            f"{name}.months",
+            f"{path}.months",
             "outside_one_to",
             {"given": terms.months, "most": limits.CARD_MONTHS_MAX},
         )
     if not _KEY.fullmatch(terms.ticket):
-        yield Fault(f"{name}.ticket", "invalid_key", {"given": terms.ticket})
+        yield Fault(f"{path}.ticket", "invalid_key", {"given": terms.ticket})
 
 
-def _check_condition(name: str, question: Question, earlier: tuple[Question, ...]) -> Iterator[Fault]:
+def _check_condition(path: str, question: Question, earlier: tuple[Question, ...]) -> Iterator[Fault]:
     if (condition := question.only_if) is None:
         return
     parent = next((other for other in earlier if other.key == condition.question), None)
     params = {"given": question.label.values.get(question.label.default, "")}
     if parent is None or not condition.answers or not set(condition.answers) <= set(parent.fixed_answers):
-        yield Fault(name, "condition_answer", params)
+        yield Fault(path, "condition_answer", params)
     elif parent.scope is not question.scope:
-        yield Fault(name, "condition_scope", params)
+        yield Fault(path, "condition_scope", params)
 
 
-def _check_question_options(name: str, question: Question) -> Iterator[Fault]:
+def _check_question_options(path: str, question: Question) -> Iterator[Fault]:
     if question.help is not None:
-        yield from _check_text(f"{name}.help", question.help, limits.QUESTION_HELP_MAX_CHARS)
+        yield from _check_text(f"{path}.help", question.help, limits.QUESTION_HELP_MAX_CHARS)
     for option in ("allow_later", "blank_form"):
         if getattr(question, option) and question.kind is not QuestionKind.FILE:
-            yield Fault(f"{name}.{option}", "option_of_kind", {"expected": QuestionKind.FILE.value})
+            yield Fault(f"{path}.{option}", "option_of_kind", {"expected": QuestionKind.FILE.value})
     for kind, *options in (
         (QuestionKind.NUMBER, "minimum", "maximum"),
         (QuestionKind.DATE, "min_age", "max_age"),
@@ -342,10 +345,10 @@ def _check_question_options(name: str, question: Question) -> Iterator[Fault]:
         bounds = {option: bound for option in options if (bound := getattr(question, option)) is not None}
         if question.kind is not kind:
             yield from (
-                Fault(f"{name}.{option}", "option_of_kind", {"expected": kind.value}) for option in bounds
+                Fault(f"{path}.{option}", "option_of_kind", {"expected": kind.value}) for option in bounds
             )
         elif list(bounds.values()) != sorted(bounds.values()):
-            yield Fault(f"{name}.{options[1]}", "limits_reversed")
+            yield Fault(f"{path}.{options[1]}", "limits_reversed")
 
 
 def _check_form(form: Form) -> Iterator[Fault]:
@@ -358,26 +361,26 @@ def _check_form(form: Form) -> Iterator[Fault]:
     if len({question.key for question in form.questions}) != len(form.questions):
         yield Fault("form.questions", "question_twice")
     for index, question in enumerate(form.questions):
-        name = f"form.questions.{question.key}"
-        yield from _check_condition(f"{name}.only_if", question, form.questions[:index])
-        yield from _check_question_options(name, question)
+        path = f"form.questions.{question.key}"
+        yield from _check_condition(f"{path}.only_if", question, form.questions[:index])
+        yield from _check_question_options(path, question)
         if not _KEY.fullmatch(question.key):
             yield Fault("form.questions", "question_key", {"given": question.key})
-        yield from _check_text(f"{name}.label", question.label, limits.TEXT_MAX_CHARS)
+        yield from _check_text(f"{path}.label", question.label, limits.TEXT_MAX_CHARS)
         if question.kind is QuestionKind.PERMISSION and question.required:
-            yield Fault(f"{name}.required", "required_permission")
+            yield Fault(f"{path}.required", "required_permission")
         if (question.kind in (QuestionKind.CHOICE, QuestionKind.MULTIPLE)) != bool(question.choices):
-            yield Fault(f"{name}.choices", "choices_and_kind")
+            yield Fault(f"{path}.choices", "choices_and_kind")
         if len(question.choices) > limits.CHOICES_MAX:
             yield Fault(
-                f"{name}.choices",
+                f"{path}.choices",
                 "many_counted",
                 {"count": len(question.choices), "most": limits.CHOICES_MAX},
             )
         for key, label in question.choices.items():
             if not 1 <= len(key) <= limits.SLUG_MAX_CHARS:
-                yield Fault(f"{name}.choices", "choice_key", {"given": key})
-            yield from _check_text(f"{name}.choices.{key}", label, limits.TEXT_MAX_CHARS)
+                yield Fault(f"{path}.choices", "choice_key", {"given": key})
+            yield from _check_text(f"{path}.choices.{key}", label, limits.TEXT_MAX_CHARS)
 
 
 def _check_reminders(hours: tuple[int, ...]) -> Iterator[Fault]:
@@ -400,21 +403,21 @@ def _check_ranges(spec: EventSpec, *names: str) -> Iterator[Fault]:
 
 
 def _check_quantity_discounts(spec: EventSpec) -> Iterator[Fault]:
-    tickets = {ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None}
+    main_type_keys = {ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None}
     if len(spec.quantity_discounts) > limits.QUANTITY_DISCOUNTS_MAX:
         yield Fault("quantity_discounts", "too_many", {"most": limits.QUANTITY_DISCOUNTS_MAX})
     for index, discount in enumerate(spec.quantity_discounts):
-        name = f"quantity_discounts.{index}"
+        path = f"quantity_discounts.{index}"
         maximum = spec.seats_per_registration
         if not 1 < discount.min_tickets <= maximum:
             yield Fault(
-                f"{name}.min_tickets", "discount_tickets", {"given": discount.min_tickets, "most": maximum}
+                f"{path}.min_tickets", "discount_tickets", {"given": discount.min_tickets, "most": maximum}
             )
         if not 1 <= discount.percent <= 100:
-            yield Fault(f"{name}.percent", "outside_one_to", {"given": discount.percent, "most": 100})
+            yield Fault(f"{path}.percent", "outside_one_to", {"given": discount.percent, "most": 100})
         for key in discount.categories:
-            if key not in tickets:
-                yield Fault(f"{name}.categories", "discount_category", {"given": key})
+            if key not in main_type_keys:
+                yield Fault(f"{path}.categories", "discount_category", {"given": key})
 
 
 def _check_sale_settings(spec: EventSpec) -> Iterator[Fault]:
@@ -444,7 +447,7 @@ def _check_sale_settings(spec: EventSpec) -> Iterator[Fault]:
     if len({code.hash for code in spec.access_codes}) != len(spec.access_codes):
         yield Fault("access_codes", "code_twice")
     yield from _check_reminders(spec.reminders or ())
-    keys = {ticket_type.key for ticket_type in spec.categories}
+    type_keys = {ticket_type.key for ticket_type in spec.categories}
     for index, code in enumerate(spec.access_codes):
         if len(code.label) > limits.TEXT_MAX_CHARS:
             yield Fault(
@@ -455,7 +458,7 @@ def _check_sale_settings(spec: EventSpec) -> Iterator[Fault]:
         if code.uses is not None and code.uses < 1:
             yield Fault(f"access_codes.{index}.uses", "below_one", {"given": code.uses})
         for key in code.categories:
-            if key not in keys:
+            if key not in type_keys:
                 yield Fault(f"access_codes.{index}.categories", "code_category", {"given": key})
 
 
@@ -466,15 +469,15 @@ def _check_approval(spec: EventSpec) -> Iterator[Fault]:
     if in_series and spec.needs_approval:
         yield Fault("needs_approval", "approval_in_series")
     for ticket_type in spec.categories:
-        name = f"categories.{ticket_type.key}.needs_approval"
+        path = f"categories.{ticket_type.key}.needs_approval"
         if ticket_type.needs_approval and ticket_type.addon_to is not None:
-            yield Fault(name, "approval_of_addon")
+            yield Fault(path, "approval_of_addon")
         elif ticket_type.needs_approval and in_series:
-            yield Fault(name, "approval_in_series")
+            yield Fault(path, "approval_in_series")
 
 
 def _check_draw(spec: EventSpec) -> Iterator[Fault]:
-    """Validate the draw. Quantity-based price steps are rejected, because luck would decide the price."""
+    """Validate the ticket lottery (draw)."""
     draw = spec.draw
     if draw is None:
         return
@@ -491,6 +494,8 @@ def _check_draw(spec: EventSpec) -> Iterator[Fault]:
         yield Fault("draw", "draw_invited_only")
     if spec.series is not None or spec.sells_passes:
         yield Fault("draw", "draw_in_series")
+    # A price step, such as regular, goes on sale `after` another, such as early bird. If the earlier step has
+    # a pool of its own, it can sell out during the draw, and luck would decide the price.
     steps = ((spec.ticket_type(later.after), later) for later in spec.categories if later.after is not None)
     if any(earlier and not set(earlier.pools) <= set(later.pools) for earlier, later in steps):
         yield Fault("draw", "draw_price_steps")
@@ -502,89 +507,93 @@ def allows_draw(spec: EventSpec) -> bool:
 
 
 def check_entered_draw(event: Event, new: EventSpec, now_ms: int) -> list[Fault]:
-    """Return the faults of changing a draw that has entries or a fixed list."""
-    before = event.spec.draw
-    after = new.draw
-    if before is None:
+    """Return the faults of changing a draw that has entries, or whose list of entries is final."""
+    old_draw = event.spec.draw
+    new_draw = new.draw
+    if old_draw is None:
         return []
-    if after is None:
+    if new_draw is None:
         return [Fault("draw", "draw_fixed")]
-    if (after.beacon, after.commitment) != (before.beacon, before.commitment):
+    # These two fix the source of the draw's randomness, so a change could steer the result.
+    if (new_draw.beacon, new_draw.commitment) != (old_draw.beacon, old_draw.commitment):
         return [Fault("draw.beacon", "draw_fixed")]
-    if after.closes_ms != before.closes_ms and event.draw_phase(now_ms) is not DrawPhase.OPEN:
+    if new_draw.closes_ms != old_draw.closes_ms and event.draw_phase(now_ms) is not DrawPhase.OPEN:
         return [Fault("draw.closes_ms", "draw_closed")]
-    if after.closes_ms < before.closes_ms:  # unverified entrants would not be notified
+    if new_draw.closes_ms < old_draw.closes_ms:  # unverified entrants would not be notified
         return [Fault("draw.closes_ms", "draw_earlier")]
     is_running = event.draw_phase(now_ms) in (DrawPhase.CLOSED, DrawPhase.DRAWING)
-    if before.proves_winners and is_running and new.pools != event.spec.pools:
+    if old_draw.proves_winners and is_running and new.pools != event.spec.pools:
         return [Fault("pools", "draw_seats_fixed")]
     return []
 
 
 def _check_addons(spec: EventSpec) -> Iterator[Fault]:
-    tickets = {ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None}
-    if spec.categories and not tickets:
+    main_type_keys = {ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None}
+    if spec.categories and not main_type_keys:
         yield Fault("categories", "only_addons")
     for ticket_type in spec.categories:
-        name = f"categories.{ticket_type.key}"
+        path = f"categories.{ticket_type.key}"
         for key in ticket_type.addon_to or ():
-            if key not in tickets:
-                yield Fault(f"{name}.addon_to", "addon_without_ticket", {"given": key})
+            if key not in main_type_keys:
+                yield Fault(f"{path}.addon_to", "addon_without_ticket", {"given": key})
         if ticket_type.group is not None:
             if ticket_type.addon_to is None:
-                yield Fault(f"{name}.group", "group_without_addon")
+                yield Fault(f"{path}.group", "group_without_addon")
             if not _KEY.fullmatch(ticket_type.group):
-                yield Fault(f"{name}.group", "key_characters", {"given": ticket_type.group})
+                yield Fault(f"{path}.group", "key_characters", {"given": ticket_type.group})
         if ticket_type.after is not None and (
-            ticket_type.after == ticket_type.key or ticket_type.after not in tickets
+            ticket_type.after == ticket_type.key or ticket_type.after not in main_type_keys
         ):
-            yield Fault(f"{name}.after", "no_ticket_before", {"given": ticket_type.after})
+            yield Fault(f"{path}.after", "no_ticket_before", {"given": ticket_type.after})
         if not 0 <= ticket_type.tax_bp <= 10_000:
-            yield Fault(f"{name}.tax_bp", "tax_rate", {"given": ticket_type.tax_bp})
-        yield from _check_minimum_price(name, ticket_type)
-        yield from _check_tax_parts(name, ticket_type)
+            yield Fault(f"{path}.tax_bp", "tax_rate", {"given": ticket_type.tax_bp})
+        yield from _check_minimum_price(path, ticket_type)
+        yield from _check_tax_parts(path, ticket_type)
         if ticket_type.summary is not None:
-            yield from _check_text(f"{name}.summary", ticket_type.summary, limits.DESCRIPTION_MAX_CHARS)
-    keys = {ticket_type.key for ticket_type in spec.categories}
+            yield from _check_text(f"{path}.summary", ticket_type.summary, limits.DESCRIPTION_MAX_CHARS)
+    type_keys = {ticket_type.key for ticket_type in spec.categories}
     for question in spec.form.questions:
-        name = f"form.questions.{question.key}.asked_with"
+        path = f"form.questions.{question.key}.asked_with"
         if question.asked_with and question.scope is not QuestionScope.SEAT:
-            yield Fault(name, "asked_with_scope")
+            yield Fault(path, "asked_with_scope")
         for key in question.asked_with:
-            if key not in keys:
-                yield Fault(name, "not_a_category", {"given": key})
+            if key not in type_keys:
+                yield Fault(path, "not_a_category", {"given": key})
 
 
-def _check_minimum_price(name: str, ticket_type: TicketType) -> Iterator[Fault]:
+def _check_minimum_price(path: str, ticket_type: TicketType) -> Iterator[Fault]:
     if ticket_type.minimum_minor is None:
         return
     if ticket_type.addon_to is not None:
-        yield Fault(f"{name}.minimum_minor", "minimum_of_addon")
+        yield Fault(f"{path}.minimum_minor", "minimum_of_addon")
     if not 0 <= ticket_type.minimum_minor <= ticket_type.price_minor:
-        yield Fault(f"{name}.minimum_minor", "minimum_above_price", {"given": ticket_type.minimum_minor})
+        yield Fault(f"{path}.minimum_minor", "minimum_above_price", {"given": ticket_type.minimum_minor})
 
 
-def _check_tax_parts(name: str, ticket_type: TicketType) -> Iterator[Fault]:
-    """Validate the tax parts, which must not exceed the price, and `worth_minor`, the non-donation value."""
+def _check_tax_parts(type_path: str, ticket_type: TicketType) -> Iterator[Fault]:
+    """Validate the parts of a price that have their own tax rates, such as a meal included in a ticket."""
     parts = ticket_type.tax_parts
     maximum = limits.TAX_PARTS_MAX
-    left_minor = ticket_type.price_minor
+    remaining_minor = ticket_type.price_minor
     if len(parts) > maximum:
-        yield Fault(f"{name}.tax_parts", "many_entries", {"count": len(parts), "most": maximum})
+        yield Fault(f"{type_path}.tax_parts", "many_entries", {"count": len(parts), "most": maximum})
     for index, part in enumerate(parts):
-        path = f"{name}.tax_parts.{index}"
-        yield from _check_text(f"{path}.title", part.title, limits.TEXT_MAX_CHARS)
-        if not 0 <= part.price_minor <= left_minor:
+        part_path = f"{type_path}.tax_parts.{index}"
+        yield from _check_text(f"{part_path}.title", part.title, limits.TEXT_MAX_CHARS)
+        if not 0 <= part.price_minor <= remaining_minor:
             yield Fault(
-                f"{path}.amount_minor", "outside_zero_to", {"given": part.price_minor, "most": left_minor}
+                f"{part_path}.amount_minor",
+                "outside_zero_to",
+                {"given": part.price_minor, "most": remaining_minor},
             )
-        left_minor -= max(0, part.price_minor)
+        remaining_minor -= max(0, part.price_minor)
         if not 0 <= part.rate_bp <= 10_000:
-            yield Fault(f"{path}.rate_bp", "tax_rate", {"given": part.rate_bp})
+            yield Fault(f"{part_path}.rate_bp", "tax_rate", {"given": part.rate_bp})
+    # Whatever a buyer pays above the ticket's worth is a donation.
     worth_minor = ticket_type.worth_minor
     maximum = limits.PRICE_MAX_MINOR
     if worth_minor is not None and not 0 <= worth_minor <= maximum:
-        yield Fault(f"{name}.worth_minor", "outside_zero_to", {"given": worth_minor, "most": maximum})
+        yield Fault(f"{type_path}.worth_minor", "outside_zero_to", {"given": worth_minor, "most": maximum})
 
 
 def _check_codes(spec: EventSpec) -> Iterator[Fault]:
@@ -593,36 +602,36 @@ def _check_codes(spec: EventSpec) -> Iterator[Fault]:
         yield Fault("code_batches", "many_entries", {"count": len(batches), "most": limits.CODE_BATCHES_MAX})
     if len({batch.batch for batch in batches}) != len(batches):
         yield Fault("code_batches", "batch_twice")
-    keys = {ticket_type.key for ticket_type in spec.categories}
+    type_keys = {ticket_type.key for ticket_type in spec.categories}
     for batch in batches:
-        name = f"code_batches.{batch.batch}"
+        path = f"code_batches.{batch.batch}"
         if not _KEY.fullmatch(batch.batch):
             yield Fault("code_batches", "key_characters", {"given": batch.batch})
         if not 1 <= batch.count <= limits.CODES_PER_BATCH_MAX:
             yield Fault(
-                f"{name}.count", "outside_one_to", {"given": batch.count, "most": limits.CODES_PER_BATCH_MAX}
+                f"{path}.count", "outside_one_to", {"given": batch.count, "most": limits.CODES_PER_BATCH_MAX}
             )
         if len(batch.effect.label) > limits.TEXT_MAX_CHARS:
-            yield Fault(f"{name}.label", "too_long", {"most": limits.TEXT_MAX_CHARS})
+            yield Fault(f"{path}.label", "too_long", {"most": limits.TEXT_MAX_CHARS})
         for key in batch.effect.categories:
-            if key not in keys:
-                yield Fault(f"{name}.categories", "not_a_category", {"given": key})
-        yield from _check_code_terms(name, batch.effect)
+            if key not in type_keys:
+                yield Fault(f"{path}.categories", "not_a_category", {"given": key})
+        yield from _check_code_terms(path, batch.effect)
     for index, code in enumerate(spec.access_codes):
         yield from _check_code_terms(f"access_codes.{index}", code)
 
 
-def _check_code_terms(name: str, code: AccessCode) -> Iterator[Fault]:
+def _check_code_terms(path: str, code: AccessCode) -> Iterator[Fault]:
     if code.valid is not None:
-        yield from _check_window(f"{name}.valid", code.valid)
+        yield from _check_window(f"{path}.valid", code.valid)
     if code.discount is not None:
-        yield from _check_discount(f"{name}.discount", code.discount)
+        yield from _check_discount(f"{path}.discount", code.discount)
 
 
-def _check_discount(name: str, discount: Discount) -> Iterator[Fault]:
+def _check_discount(path: str, discount: Discount) -> Iterator[Fault]:
     maximum = 10_000 if discount.kind is DiscountKind.PERCENT else limits.PRICE_MAX_MINOR
     if not 0 <= discount.value <= maximum:
-        yield Fault(f"{name}.value", "outside_zero_to", {"given": discount.value, "most": maximum})
+        yield Fault(f"{path}.value", "outside_zero_to", {"given": discount.value, "most": maximum})
 
 
 def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
@@ -634,21 +643,21 @@ def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
     if len({check_in_list.key for check_in_list in lists}) != len(lists):
         yield Fault("check_in_lists", "list_twice")
     for check_in_list in lists:
-        name = f"check_in_lists.{check_in_list.key}"
+        path = f"check_in_lists.{check_in_list.key}"
         if not _KEY.fullmatch(check_in_list.key):
             yield Fault("check_in_lists", "key_characters", {"given": check_in_list.key})
-        yield from _check_text(f"{name}.title", check_in_list.title, limits.TEXT_MAX_CHARS)
+        yield from _check_text(f"{path}.title", check_in_list.title, limits.TEXT_MAX_CHARS)
         for key in check_in_list.categories:
             if spec.ticket_type(key) is None:
-                yield Fault(f"{name}.categories", "not_a_category", {"given": key})
+                yield Fault(f"{path}.categories", "not_a_category", {"given": key})
         if not 0 <= check_in_list.times <= limits.CHECK_INS_PER_TICKET_MAX:
             yield Fault(
-                f"{name}.times",
+                f"{path}.times",
                 "list_times",
                 {"given": check_in_list.times, "most": limits.CHECK_INS_PER_TICKET_MAX},
             )
         if check_in_list.window is not None:
-            yield from _check_window(f"{name}.window", check_in_list.window)
+            yield from _check_window(f"{path}.window", check_in_list.window)
 
 
 def _check_programme(spec: EventSpec) -> Iterator[Fault]:
@@ -656,29 +665,31 @@ def _check_programme(spec: EventSpec) -> Iterator[Fault]:
     if len(programme) > limits.PROGRAMME_MAX:
         yield Fault("programme", "many_entries", {"count": len(programme), "most": limits.PROGRAMME_MAX})
     for index, item in enumerate(programme):
-        name = f"programme.{index}"
+        path = f"programme.{index}"
         if not _TIME_OF_DAY.fullmatch(item.time):
-            yield Fault(f"{name}.time", "no_clock", {"given": item.time})
+            yield Fault(f"{path}.time", "no_clock", {"given": item.time})
         maximum = limits.PROGRAMME_DAYS_MAX
         if not 1 <= item.day <= maximum:
-            yield Fault(f"{name}.day", "outside_one_to", {"given": item.day, "most": maximum})
-        yield from _check_text(f"{name}.title", item.title, limits.TEXT_MAX_CHARS)
+            yield Fault(f"{path}.day", "outside_one_to", {"given": item.day, "most": maximum})
+        yield from _check_text(f"{path}.title", item.title, limits.TEXT_MAX_CHARS)
         if item.details is not None:
-            yield from _check_text(f"{name}.details", item.details, limits.TEXT_MAX_CHARS)
+            yield from _check_text(f"{path}.details", item.details, limits.TEXT_MAX_CHARS)
         if item.slots is not None:
-            yield from _check_slot_row(f"{name}.slots", item.slots, spec)
+            yield from _check_slot_row(f"{path}.slots", item.slots, spec)
     if (count := sum(row.count for row in spec.slot_rows)) > limits.SLOTS_MAX:
         yield Fault("programme", "many_slots", {"given": count, "most": limits.SLOTS_MAX})
 
 
-def _check_slot_row(name: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]:
+def _check_slot_row(path: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]:
+    """Validate a row of consecutive bookable time slots, such as six tours of 30 minutes."""
     if not _KEY.fullmatch(row.key):
-        yield Fault(f"{name}.key", "key_characters", {"given": row.key})
+        yield Fault(f"{path}.key", "key_characters", {"given": row.key})
+    # Each row and each day has a check-in list with its own key, so all these keys must differ.
     list_keys = [other.key for other in spec.slot_rows] + [
         check_in_list.key for check_in_list in spec.check_in_lists
     ]
     if list_keys.count(row.key) > 1 or spec.day(row.key):
-        yield Fault(f"{name}.key", "slot_key_taken", {"given": row.key})
+        yield Fault(f"{path}.key", "slot_key_taken", {"given": row.key})
     for field, value, maximum in (
         ("minutes", row.minutes, limits.SLOT_ROW_MINUTES_MAX),
         ("count", row.count, limits.SLOT_ROW_MINUTES_MAX // max(1, row.minutes)),
@@ -687,20 +698,24 @@ def _check_slot_row(name: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
         *(("weekdays", number, 7) for number in row.weekdays),
     ):
         if not 1 <= value <= maximum:
-            yield Fault(f"{name}.{field}", "outside_one_to", {"given": value, "most": maximum})
+            yield Fault(f"{path}.{field}", "outside_one_to", {"given": value, "most": maximum})
+    # `numbering` orders the first slots by time: (3, 1, 2) if a third slot was inserted at the start.
     if sorted(row.numbering) != list(range(1, min(len(row.numbering), row.count) + 1)):
-        yield Fault(f"{name}.numbering", "slot_numbering")
+        yield Fault(f"{path}.numbering", "slot_numbering")
     for key in row.categories:
         if spec.ticket_type(key) is None:
-            yield Fault(f"{name}.categories", "not_a_category", {"given": key})
-    later_prices = {ticket_type.key for ticket_type in spec.categories if ticket_type.after in row.categories}
-    is_mixed = len(row.categories) > 1 and spec.is_addon_row(row)
-    if not row.categories or is_mixed or not later_prices <= set(row.categories):
-        yield Fault(f"{name}.categories", "slot_categories")
+            yield Fault(f"{path}.categories", "not_a_category", {"given": key})
+    # A row is booked with a single add-on, or with ticket types and all their later price steps.
+    next_price_steps = {
+        ticket_type.key for ticket_type in spec.categories if ticket_type.after in row.categories
+    }
+    shares_addon_row = len(row.categories) > 1 and spec.is_addon_row(row)
+    if not row.categories or shares_addon_row or not next_price_steps <= set(row.categories):
+        yield Fault(f"{path}.categories", "slot_categories")
     if (spec.days or row.day) and spec.day(row.day) is None:
-        yield Fault(f"{name}.day", "not_a_day", {"given": row.day or ""})
+        yield Fault(f"{path}.day", "not_a_day", {"given": row.day or ""})
     if row.place is not None:
-        yield from _check_text(f"{name}.place", row.place, limits.TEXT_MAX_CHARS)
+        yield from _check_text(f"{path}.place", row.place, limits.TEXT_MAX_CHARS)
 
 
 def check_booked_slots(old: EventSpec, new: EventSpec, taken: Mapping[str, int]) -> list[Fault]:
@@ -712,12 +727,12 @@ def check_booked_slots(old: EventSpec, new: EventSpec, taken: Mapping[str, int])
 
 def _check_valid_days(spec: EventSpec) -> Iterator[Fault]:
     for ticket_type in spec.categories:
-        name = f"categories.{ticket_type.key}.days"
+        path = f"categories.{ticket_type.key}.days"
         if ticket_type.valid_days is not None and ticket_type.addon_to is not None:
-            yield Fault(name, "days_of_addon")
+            yield Fault(path, "days_of_addon")
         for key in ticket_type.valid_days or ():
             if spec.day(key) is None:
-                yield Fault(name, "not_a_day", {"given": key})
+                yield Fault(path, "not_a_day", {"given": key})
 
 
 def _check_payment(spec: EventSpec) -> Iterator[Fault]:
