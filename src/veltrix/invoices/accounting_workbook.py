@@ -1,8 +1,8 @@
-"""Builds the sheets of the monthly accounting workbook.
+"""Lays out the spreadsheet that an organizer hands to their accountant each month.
 
-The sheets list invoices and credit notes by tax rate, payments and refunds, totals, sales without an invoice,
-open amounts, and the balance at the payment providers. The dictionaries below define each sheet's columns;
-their keys select the translated headings.
+The figures arrive already computed, as `Books`. The sheets list invoices and credit notes, payments and
+refunds, VAT, totals, sales without an invoice, open amounts, and the balance at the payment providers. The
+dictionaries below define each sheet's columns; their keys select the translated headings.
 """
 
 from __future__ import annotations
@@ -67,8 +67,8 @@ _TRANSACTION_COLUMNS: Final = {
     "date": _DAY, "provider": _TEXT, "kind": _TEXT, "reference": _TEXT, "transaction": _TEXT,
     "currency": _TEXT, "amount": _PRICE, "fee": _PRICE,
 }  # fmt: skip
-# The rows of the totals sheet. "credited" sums credit notes without a refund, and "not_offset" the
-# chargebacks by which the money still differs from the invoices.
+# The rows of the totals sheet, as computed by `MonthlyReport.sums`. "credited" sums credit notes without a
+# refund, and "not_offset" the chargebacks that have not been deducted from an order.
 _TOTALS_SHOWN_IF_NONZERO: Final = ("gifts", "credited", "chargebacks", "not_offset")
 _TOTALS_ALWAYS_SHOWN: Final = (
     *("invoices", "cancellations", "payments", "refunds"),
@@ -133,23 +133,38 @@ def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
         yield sheet("transactions", _TRANSACTION_COLUMNS, _transaction_rows(books.provider, language))
 
 
-def _order_cells(books: Books, row: JournalRow, order: str, language: str) -> list[str]:
-    name, reference = books.buyers[order]
+def _order_cells(books: Books, journal_row: JournalRow, order_id: str, language: str) -> list[str]:
+    """Return the cells for `_ORDER_COLUMNS`."""
+    name, reference = books.buyers[order_id]
     name = name or texts(language, "console")["payments"]["erased_person"]
-    return [books.report.title(row.event, language), name, reference, row.currency]
+    return [books.report.title(journal_row.event, language), name, reference, journal_row.currency]
 
 
 def _sale_rows(books: Books, language: str) -> Iterator[list[Any]]:
-    for row, day, sale in sorted(books.report.sales, key=lambda listed: listed.day):
-        yield [day, *_order_cells(books, row, sale.order, language), sale.tax_bp / 100, sale.amount_minor]
+    """Yield the sales without an invoice. VAT rates are converted from basis points to percent."""
+    for journal_row, day, sale in sorted(books.report.sales, key=lambda listed: listed.day):
+        yield [
+            day,
+            *_order_cells(books, journal_row, sale.order, language),
+            sale.tax_bp / 100,
+            sale.amount_minor,
+        ]
 
 
 def _owed_rows(books: Books, language: str) -> Iterator[list[Any]]:
-    for row, order, totals, disputed_minor in books.report.open_amounts():
-        invoices = ", ".join(books.report.invoice_names([order]))
-        advance_minor = max(0, -totals.due_minor)  # paid in this month for what a later month charges
-        amounts = totals.due_minor + advance_minor, totals.refund_minor + advance_minor
-        yield [*_order_cells(books, row, order, language), invoices, disputed_minor, *amounts]
+    """Yield what each buyer owes, or is owed, at the end of the month."""
+    for journal_row, order_id, totals, disputed_minor in books.report.open_amounts():
+        invoice_numbers = ", ".join(books.report.invoice_names([order_id]))
+        # A payment in March for a charge dated April leaves a negative amount due in March. Such an advance
+        # is listed as refundable instead.
+        advance_minor = max(0, -totals.due_minor)
+        receivable_and_refundable = totals.due_minor + advance_minor, totals.refund_minor + advance_minor
+        yield [
+            *_order_cells(books, journal_row, order_id, language),
+            invoice_numbers,
+            disputed_minor,
+            *receivable_and_refundable,
+        ]
 
 
 def _transaction_rows(provider: ProviderBalance, language: str) -> Iterator[list[Any]]:
@@ -163,7 +178,7 @@ def _transaction_rows(provider: ProviderBalance, language: str) -> Iterator[list
 
 
 def _document_rows(report: MonthlyReport, document: ReportDocument, language: str) -> Iterator[list[Any]]:
-    """Yield a row for each VAT rate of an invoice or credit note."""
+    """Yield a row for each VAT rate of an invoice, or of a credit note with its amounts negated."""
     invoice, content = document.invoice, document.texts
     buyer = None if content is None else content.buyer
     for index, rate in enumerate(rate_sums(invoice.lines)):
@@ -173,6 +188,7 @@ def _document_rows(report: MonthlyReport, document: ReportDocument, language: st
             report.title(document.event.id, language),
             *(("", "", "") if buyer is None else (buyer.name, buyer.country, buyer.vat_id)),
             invoice.about or "",
+            # The donation belongs to the whole document, so only the first row shows it.
             document.signed(gift_minor(invoice, content)) if content is not None and index == 0 else 0,
             rate.tax_bp / 100,
             invoice.currency,
@@ -181,6 +197,7 @@ def _document_rows(report: MonthlyReport, document: ReportDocument, language: st
 
 
 def _open_rows(report: MonthlyReport, language: str) -> Iterator[list[Any]]:
+    """Yield the unpaid invoices, skipping those that the report lists only for a missing address."""
     for document, invoice in report.open_invoices(language):
         if invoice.open_minor:
             buyer = "" if document.texts is None else document.texts.buyer.name
@@ -189,9 +206,12 @@ def _open_rows(report: MonthlyReport, language: str) -> Iterator[list[Any]]:
 
 
 def _cash_row(report: MonthlyReport, line: CashLine, language: str) -> list[Any]:
+    """Return the row of a payment, refund or chargeback, by any payment method."""
     labels = texts(language, "console")["payments"]
     kinds = texts(language, "console")["finances"]["kinds"]
     reference = line.details.reference
+    # An id that we generated for an import or a refund file means nothing to the accountant. The row then
+    # shows the reference that the buyer was asked to quote.
     is_internal = not reference or is_imported_reference(reference) or is_file_id(reference)
     return [
         line.entry.day,

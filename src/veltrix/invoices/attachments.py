@@ -1,8 +1,13 @@
 """Renders invoices as mail attachments for the notification service; implements `Attachments`.
 
-Rendering an invoice takes 50 ms of CPU and more than a second in total, so it runs in a separate process.
-Meanwhile the mail (a "notice") stays queued, and the service calls `find` again later. Results are kept only
-in memory, so they are rendered again after a restart.
+Rendering is slow, so it runs in a separate process, and the service polls for the result:
+
+1. The service calls `find` for a queued mail. `find` queues the mail's invoices and returns a delay.
+2. A background task renders the queued invoices, in batches of one event.
+3. After the delay, the service calls `find` again and gets the PDFs.
+
+If rendering fails or the queue is too long, the mail links to its invoices instead. Results are kept only in
+memory, so they are rendered again after a restart.
 """
 
 from __future__ import annotations
@@ -92,15 +97,14 @@ class InvoiceAttachments:
         invoices: Sequence[Invoice],
         language: str,
     ) -> Sequence[Attachment] | float:
-        """Return a notice's attachments, or the seconds to wait for them.
+        """Return the attachments of the mail whose id is `notice`, or the seconds to wait for them.
 
-        If the wait would be too long, return attachments with only links, because the mail's tickets are
-        urgent.
+        If the wait would be too long, return only links, because the tickets in the same mail are urgent.
         """
         if notice in self._rendered:
             return self._rendered.pop(notice)
-        positions = {key: index for index, key in enumerate(self._waiting)}
-        wait_s = _STARTUP_S + positions.get(notice, len(positions)) * median(self._per_mail_s)
+        queue_positions = {mail_id: index for index, mail_id in enumerate(self._waiting)}
+        wait_s = _STARTUP_S + queue_positions.get(notice, len(queue_positions)) * median(self._per_mail_s)
         if wait_s > limits.INVOICES_MAILED_S:
             self._waiting.pop(notice, None)
             return _link_only_attachments(_RenderRequest(notice, event, registration, invoices, language))
@@ -124,15 +128,16 @@ class InvoiceAttachments:
             same_event = [queued for queued in self._waiting.values() if queued.event.id == first.event.id]
             batch = same_event[: limits.INVOICE_RENDER_BATCH]
             try:
-                files = await self._render_batch(batch)
+                attachments_by_mail = await self._render_batch(batch)
             except PortError as error:  # `find` queues these mails again when they are retried
                 _log.warning("invoices_postponed", event=first.event.id, error=str(error))
                 self._waiting.clear()
                 return
             except Exception as error:  # mails must not wait for a failed rendering
                 _log.exception("invoices_not_drawn", event=first.event.id, error=type(error).__name__)
-                files = [_link_only_attachments(queued) for queued in batch]
-            for request, attachments in zip(batch, files, strict=True):
+                attachments_by_mail = [_link_only_attachments(queued) for queued in batch]
+            for request, attachments in zip(batch, attachments_by_mail, strict=True):
+                # `find` may have given up on this mail during the rendering.
                 if self._waiting.pop(request.notice, None) is not None:
                     self._rendered[request.notice] = attachments
             self._per_mail_s.append(max(_PER_MAIL_S, (clock() - began_s - _STARTUP_S) / len(batch)))
@@ -141,26 +146,34 @@ class InvoiceAttachments:
 
     async def _render_batch(self, batch: Sequence[_RenderRequest]) -> list[list[Attachment]]:
         """Return the attachments of each mail. If the batch fails, each invoice is retried alone."""
+        # Decrypt the names and addresses on the invoices. They are None if their key is gone.
         all_texts = await read_texts(self._vault, [queued.registration for queued in batch])
-        documents = list[tuple[_RenderRequest, Invoice, InvoiceRenderInput]]()
+        to_render = list[tuple[_RenderRequest, Invoice, InvoiceRenderInput]]()
         texts_by_name = dict[str, InvoiceTexts]()
         for request, contents in zip(batch, all_texts, strict=True):
             for invoice, content in zip(request.registration.invoices or (), contents, strict=True):
                 if content is not None and invoice in request.invoices:
-                    documents.append((request, invoice, render_input_of(invoice, content)))
+                    to_render.append((request, invoice, render_input_of(invoice, content)))
                     texts_by_name[invoice.name] = content
-        inputs = [render_input for _, _, render_input in documents]
+        inputs = [render_input for _, _, render_input in to_render]
         brandings = await load_invoice_brandings(self._brandings, self._read_image, batch[0].event, inputs)
         pdfs = await self._render_pdfs(brandings, inputs)
-        files: dict[str, list[Attachment]] = {queued.notice: [] for queued in batch}
-        for (request, invoice, _), pdf in zip(documents, pdfs, strict=True):
-            name = f"{invoice.name}.pdf"
+        attachments_by_mail: dict[str, list[Attachment]] = {queued.notice: [] for queued in batch}
+        for (request, invoice, _), pdf in zip(to_render, pdfs, strict=True):
+            file_name = f"{invoice.name}.pdf"
             notes = _notes(request, invoice, texts_by_name[invoice.name])
             title = f"{kind_of(invoice, texts_by_name[invoice.name], request.language)} {invoice.name}"
-            files[request.notice].append(
-                Attachment(title, name, invoice.number, pdf, invoice.cancels is True, notes)
+            attachments_by_mail[request.notice].append(
+                Attachment(
+                    title,
+                    file_name,
+                    invoice.number,
+                    content=pdf,
+                    cancels=invoice.cancels is True,
+                    notes=notes,
+                )
             )
-        return list(files.values())
+        return list(attachments_by_mail.values())
 
     async def _render_pdfs(
         self, brandings: BrandingData, documents: Sequence[InvoiceRenderInput]
@@ -179,22 +192,24 @@ class InvoiceAttachments:
 
 
 def _notes(request: _RenderRequest, invoice: Invoice, content: InvoiceTexts | None = None) -> list[str]:
-    """Return the mail's notes on an open invoice: its dates if there are several, that it has been paid
-    since it was issued, and that the buyer's address is missing.
+    """Return the sentences that the mail adds about an invoice, unless the invoice has been cancelled.
+
+    They list the dates that it covers, say that it has been paid since it was issued, and point out a missing
+    address.
     """
     order = order_of_invoice(request.registration, invoice)
     if invoice != open_invoice(request.registration, order):
         return []
-    words = texts(request.language, "invoices")["mail"]
-    values = {"name": invoice.name}
-    values["amount"] = amount(invoice.total_minor(), invoice.currency, request.language)
+    templates = texts(request.language, "invoices")["mail"]
+    placeholders = {"name": invoice.name}
+    placeholders["amount"] = amount(invoice.total_minor(), invoice.currency, request.language)
     days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
-    values["days"] = " · ".join(format_day(day, request.language) for day in days)
-    keys = ["dates_receipt" if content is not None and content.receipt else "dates"] if days else []
+    placeholders["days"] = " · ".join(format_day(day, request.language) for day in days)
+    note_keys = ["dates_receipt" if content is not None and content.receipt else "dates"] if days else []
     charged = charged_to(order, request.event, request.registration, invoice.language)
-    keys += ["settled"] if is_settled(invoice, charged.paid_minor) else []
-    keys += ["no_address"] if content is not None and lacks_address(invoice, content) else []
-    return [words[key].format(**values) for key in keys]
+    note_keys += ["settled"] if is_settled(invoice, charged.paid_minor) else []
+    note_keys += ["no_address"] if content is not None and lacks_address(invoice, content) else []
+    return [templates[key].format(**placeholders) for key in note_keys]
 
 
 def _link_only_attachments(request: _RenderRequest) -> list[Attachment]:

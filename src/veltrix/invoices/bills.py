@@ -1,9 +1,12 @@
 """Compares what an order is charged now with what its invoice says, and builds the command to correct it.
 
-An order can span several registrations (its parts), after a booking of several occurrences, a ticket transfer
-or a rebooking. One part, the billing registration, stores all invoices of the order. The "open" invoice is
-the current one, which no credit note has cancelled. "Old rules" are versions 10 and earlier of the business
-rules; see `bills_legacy`. The stored field `seats` holds tickets or their numbers.
+For example, Ada orders three occurrences of a workshop at €20 each. Her order has three registrations, its
+"parts", and one invoice of €60, which is stored in one of them: the billing registration. If she cancels one
+occurrence for free, she is charged €40 and the invoice is outdated. An issued invoice never changes, so
+`Bill.command` cancels it with a credit note and issues a new one.
+
+The "old rules", versions 10 and earlier of the business rules, computed charges differently and moved a
+transferred ticket's invoice line to the recipient's registration. Their invoices still exist.
 """
 
 from __future__ import annotations
@@ -54,29 +57,30 @@ _DATE_CHARS: Final = len("2031-03-18")
 
 
 class Bill:
-    """The current charges and the issued documents of one order.
-
-    - `registration` is the billing registration, and `cached_event` is its cached event.
-    - `documents` are the invoices and credit notes, and `invoice` is the open invoice.
-    - `lines` and `paid_minor` are the current charges and the paid amount of all parts.
-    - `has_journal` is false while the event's partition still runs the old rules.
-    - `has_pending_request` means that an invoice was requested at checkout and is not issued yet.
-    """
+    """The current charges and the issued documents of one order."""
 
     def __init__(self, order: str, parts: OrderParts, *, has_journal: bool) -> None:
         self.order = order
         self.parts = parts
         self.all_parts = [parts.billing, *parts.others]
         self.has_journal = has_journal
+        """False while the event still runs on the old rules, which keep no accounting journal."""
         self.registration, self.cached_event = parts.billing.registration, parts.billing.cached_event
         self.documents = invoices_of(self.registration, order)
+        """The order's invoices and credit notes."""
         self.invoice = open_invoice(self.registration, order)
+        """The open invoice: the one that no credit note has cancelled, whether it is paid or not."""
         self.has_pending_request = order_awaiting_invoice(self.registration) == order
+        """Whether an invoice was requested at checkout (`invoice_wish`) and is not issued yet."""
         self._split_off_tickets = bills_legacy.split_off_tickets(parts)
+        """The numbers of the tickets whose lines the old rules moved to another registration."""
         # The language affects only the lines' titles, so any language serves for comparing amounts.
-        own, self._other_charges = self._compute_charges(LANGUAGES[0], by_old_rules=not has_journal)
-        self.lines = (*own.lines, *self._other_charges.lines)
-        self.paid_minor = own.paid_minor + self._other_charges.paid_minor
+        billing_charges, self._other_charges = self._compute_charges(
+            LANGUAGES[0], by_old_rules=not has_journal
+        )
+        self.lines = (*billing_charges.lines, *self._other_charges.lines)
+        """The current charges of all parts, as invoice lines."""
+        self.paid_minor = billing_charges.paid_minor + self._other_charges.paid_minor
         self._legacy_transferred_charges = bills_legacy.charges_to_repeat(self.invoice, parts)
         self.total_minor = total_of((*self.lines, *self._legacy_transferred_charges.lines))
 
@@ -88,7 +92,7 @@ class Bill:
 
     @property
     def accepts_sample_invoice(self) -> bool:
-        """Whether the recipient of a test-mode sample invoice can be stored."""
+        """Whether the order was paid with test money, and can get an unnumbered sample invoice."""
         registration = self.registration
         return (
             self.has_journal
@@ -115,13 +119,15 @@ class Bill:
             return False
         # A registration gets its `account` with its first change under the new rules.
         if self.has_journal and all(part.registration.account is UNSET for part in self.all_parts):
-            own, others = self._compute_charges(LANGUAGES[0], by_old_rules=True)
-            if not self._differs((*own.lines, *others.lines), own.paid_minor + others.paid_minor):
+            billing_charges, others = self._compute_charges(LANGUAGES[0], by_old_rules=True)
+            if not self._differs(
+                (*billing_charges.lines, *others.lines), billing_charges.paid_minor + others.paid_minor
+            ):
                 return False
         return self._differs(self.lines, self.paid_minor)
 
     def is_only_rebooked(self) -> bool:
-        """Return whether the charges equal the invoiced amounts if their occurrences are ignored."""
+        """Return whether the amounts are as invoiced, so that at most their occurrences have changed."""
         charged, invoiced = (
             amounts_of(replace(line, event=UNSET) for line in lines)
             for lines in (self.lines, self.invoiced_lines)
@@ -140,15 +146,16 @@ class Bill:
         ):
             return False
         is_sample = self.registration.has_sample_invoice or any(part.is_test_mode for part in registrations)
+        # A sample is never issued, and a receipt has to wait for the payment that it confirms.
         if is_sample or (invoice_request.receipt and self.is_unpaid):
             return False
         held = [
             registration for registration in registrations if registration.status is RegistrationStatus.HELD
         ]
-        # Held (reserved, unpaid) registrations are invoiced only if they await a bank transfer. A booking of
-        # several dates must also hold all of them, and have asked its buyer to pay.
-        is_ordered = self.parts.is_payment_requested or not self.parts.is_booking
-        return not held or (is_ordered and all(map(is_billable, held)))
+        # Held (reserved, unpaid) registrations are invoiced only if they await a bank transfer. An order of
+        # several occurrences (`is_booking`) must also hold all of them, and have asked its buyer to pay.
+        is_order_complete = self.parts.is_payment_requested or not self.parts.is_booking
+        return not held or (is_order_complete and all(map(is_billable, held)))
 
     def sample_invoice(self) -> Invoice | None:
         """Return the sample that replaces the requested invoice once the order is paid in test mode."""
@@ -159,17 +166,19 @@ class Bill:
             self.has_pending_request and registration.has_sample_invoice and self.paid_minor
         ):
             return None
-        own, others = self._compute_charges(invoice_request.language, by_old_rules=not self.has_journal)
+        billing_charges, others = self._compute_charges(
+            invoice_request.language, by_old_rules=not self.has_journal
+        )
         starts, ends = service_time(spec, registration)
         return Invoice(
-            0,  # the invoice number that marks a sample
-            _SAMPLE_PREFIX,
-            local_day(registration.changed_ms, spec.time_zone).isoformat(),
-            registration.seats[0].currency,
-            (*own.lines, *others.lines),
-            spec.title.best(invoice_request.language),
-            starts,
-            ends,
+            number=0,  # the invoice number that marks a sample
+            prefix=_SAMPLE_PREFIX,
+            date=local_day(registration.changed_ms, spec.time_zone).isoformat(),
+            currency=registration.seats[0].currency,
+            lines=(*billing_charges.lines, *others.lines),
+            title=spec.title.best(invoice_request.language),
+            starts=starts,
+            ends=ends,
             language=invoice_request.language,
             holder=1,
             paid_minor=self.paid_minor,
@@ -179,11 +188,13 @@ class Bill:
     def has_current_service_dates(self) -> bool:
         """Whether the open invoice still has the right service dates. The event may have been moved."""
         starts, ends = service_time(self.cached_event.event.spec, self.registration)
-        days = {
+        # A line's `seats` are ticket numbers. A line for another occurrence has its own `day`; the other
+        # lines use the invoice's dates. Cancellation fees (`kept`) are ignored.
+        day_by_ticket = {
             number: line.day for line in self.lines for number in line.seats if line.day and not line.kept
         }
         return self.invoice is not None and all(
-            line.day == days.get(line.seats[0], starts[:_DATE_CHARS])
+            line.day == day_by_ticket.get(line.seats[0], starts[:_DATE_CHARS])
             if line.day
             else (self.invoice.starts, self.invoice.ends) == (starts, ends)
             for line in self.invoiced_lines
@@ -196,7 +207,7 @@ class Bill:
         `box` holds the encrypted names and addresses.
         """
         _, others = self._compute_charges(language, by_old_rules=not self.has_journal)
-        deadlines = [
+        payment_deadlines_ms = [
             part.registration.hold_deadline_ms
             for part in self.parts.others
             if part.registration.status in SEATED and part.registration.hold_deadline_ms is not None
@@ -206,11 +217,11 @@ class Bill:
             prefix,
             language,
             box,
-            others.lines or UNSET,
-            others.paid_minor or UNSET,
-            self._split_off_tickets or UNSET,
-            self.order,
-            min(deadlines) if deadlines else UNSET,
+            others=others.lines or UNSET,
+            others_paid_minor=others.paid_minor or UNSET,
+            elsewhere=self._split_off_tickets or UNSET,
+            order=self.order,
+            others_due_ms=min(payment_deadlines_ms) if payment_deadlines_ms else UNSET,
         )
 
     def reissue_command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
@@ -226,17 +237,18 @@ class Bill:
             others=(*repeated, *(command.others or ())) or UNSET,
             others_paid_minor=(command.others_paid_minor or 0) + self._legacy_transferred_charges.paid_minor
             or UNSET,
+            # The transferred tickets for which another registration has already issued a credit note.
             elsewhere=tuple(sorted(bills_legacy.corrected_tickets(self.parts))) or UNSET,
         )
 
     def _differs(self, lines: tuple[InvoiceLine, ...], paid_minor: int) -> bool:
         """Return whether the open invoice has other amounts than `lines`, or is wrongly marked as paid."""
-        events = {
+        event_by_ticket = {
             number: part.cached_event.event.id
             for part in reversed(self.all_parts)
             for number in part.numbers.values()
         }
-        if amounts_of(self.invoiced_lines, events) != amounts_of(lines, events):
+        if amounts_of(self.invoiced_lines, event_by_ticket) != amounts_of(lines, event_by_ticket):
             return True
         spans_registrations = bool(self._other_charges.lines) and not self._split_off_tickets
         if not spans_registrations or self.invoice is None:
@@ -248,10 +260,10 @@ class Bill:
     def _compute_charges(self, language: str, *, by_old_rules: bool) -> tuple[InvoiceCharges, InvoiceCharges]:
         """Return the charges of the billing registration, and the combined charges of all other parts."""
         if by_old_rules:
-            own, *others = bills_legacy.charges_by_part(self.order, self.parts, language)
+            billing_charges, *others = bills_legacy.charges_by_part(self.order, self.parts, language)
         else:
             as_sample = self.registration.has_sample_invoice
-            own, *others = (
+            billing_charges, *others = (
                 charged_to(
                     self.order, part.cached_event.event, part.registration, language, as_sample=as_sample
                 )
@@ -262,7 +274,7 @@ class Bill:
             for part, charged in zip(self.parts.others, others, strict=True)
             for line in charged.lines
         )
-        return own, InvoiceCharges(lines, sum(charged.paid_minor for charged in others))
+        return billing_charges, InvoiceCharges(lines, sum(charged.paid_minor for charged in others))
 
     def _to_shared_invoice_line(self, line: InvoiceLine, part: Part) -> InvoiceLine:
         """Convert another part's line for the shared invoice: renumber its tickets and add its occurrence."""
@@ -276,7 +288,10 @@ class Bill:
 
 
 def orders_of(registration: Registration) -> list[str]:
-    """Return the ids of all orders that concern a registration, starting with the current holder's order."""
+    """Return the ids of all orders that concern a registration, starting with the current holder's order.
+
+    If Ada transfers her ticket to Bob, its price stays in her order, and what Bob adds goes into his.
+    """
     account = registration.account
     if account is UNSET:
         others = [charged_order(registration)]

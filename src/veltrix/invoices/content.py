@@ -1,8 +1,11 @@
 """Defines and decrypts the texts of an invoice, and derives values to display.
 
-The business rules compute an invoice's amounts (`Invoice`). Names, addresses and other texts (`InvoiceTexts`)
-are stored with it in an encrypted payload, the field `box`. The stored field `seats` holds tickets or their
-numbers, and `invoice_wish` an invoice that was requested at checkout.
+An invoice is stored in two halves. `Invoice` has its number, dates and amounts. `InvoiceTexts` has the names,
+addresses and notes, and is encrypted in `Invoice.box` because it is personal data.
+
+If the buyer requests an invoice at checkout, the texts are encrypted before the order exists, and wait in
+`Registration.invoice_wish`. Ticket numbers and payment details are unknown then, so they are filled in
+whenever the texts are read.
 """
 
 from __future__ import annotations
@@ -40,8 +43,9 @@ from veltrix.texts import texts as texts_in
 _log = get_logger("registration")
 ADDRESS_FIELDS: Final = ("street", "postal_code", "city")
 PAID_ON_ISSUE: Final = "with it"
-"""The `paid_on` placeholder of a receipt requested with the order, which is issued once everything is
-paid.
+"""A placeholder in `InvoiceTexts.paid_on` for a receipt that is requested at checkout.
+
+The receipt is issued once everything is paid, so its date of issue stands for the day of payment.
 """
 
 
@@ -198,7 +202,7 @@ async def read_texts(vault: Vault, registrations: Sequence[Registration]) -> lis
 def _with_about_date(
     texts: InvoiceTexts | None, invoice: Invoice, registration: Registration
 ) -> InvoiceTexts | None:
-    """Fill in `about_date`, which only documents with a national profile have."""
+    """Add the date of the document that `invoice` cancels or replaces. Only national profiles need it."""
     if texts is None or texts.profile is None or invoice.about is UNSET:
         return texts
     dates = (earlier.date for earlier in registration.invoices or () if earlier.name == invoice.about)
@@ -207,18 +211,19 @@ def _with_about_date(
 
 def _with_order_details(texts: InvoiceTexts | None, registration: Registration) -> InvoiceTexts | None:
     """Fill in what was unknown at checkout: ticket numbers, and the payment's method, reference and day."""
-    if texts is None or not texts.places:
+    if texts is None or not texts.places:  # only texts from the checkout have `places`
         return texts
-    numbers = [ticket.number for ticket in registration.seats if ticket.addon is UNSET]
+    ticket_numbers = [ticket.number for ticket in registration.seats if ticket.addon is UNSET]
     payment = registration.payment
-    account = None
+    # The checkout stored every offered way to pay. Keep only the one that the buyer chose.
+    bank_account = None
     if texts.account is not None and payment is not UNSET and payment.method is PaymentMethod.TRANSFER:
-        account = msgspec.structs.replace(texts.account, reference=payment_references(registration)[0])
-    names = dict(zip(numbers, texts.places, strict=False))
+        bank_account = msgspec.structs.replace(texts.account, reference=payment_references(registration)[0])
+    names = dict(zip(ticket_numbers, texts.places, strict=False))
     at_door = texts.at_door and payment is not UNSET and payment.method is PaymentMethod.AT_DOOR
     paid_on = registration.invoices[0].date if texts.paid_on and registration.invoices else ""
     return msgspec.structs.replace(
-        texts, names=names, account=account, places=[], at_door=at_door, paid_on=paid_on
+        texts, names=names, account=bank_account, places=[], at_door=at_door, paid_on=paid_on
     )
 
 
@@ -252,15 +257,17 @@ def _decrypt_texts(payload: EncryptedPayload, event: str, key: bytes | None) -> 
 
 
 def invoice_request_deadline_ms(spec: EventSpec) -> int:
-    """Return until when buyers can request an invoice: the end of the day `INVOICE_MONTHS` after the
-    event.
-    """
-    if spec.ends_ms() > limits.CLOCK_MAX_MS:  # there may be no such day
+    """Return the buyers' deadline for requesting an invoice: midnight, `INVOICE_MONTHS` after the event."""
+    if spec.ends_ms() > limits.CLOCK_MAX_MS:  # adding months could exceed the range of `date`
         return spec.ends_ms()
-    last = date.fromisoformat(spec.ends_local.partition("T")[0])
-    year, month = divmod(last.year * 12 + last.month - 1 + limits.INVOICE_MONTHS, 12)
-    day = date(year, month + 1, min(last.day, monthrange(year, month + 1)[1]))
-    return instant_ms(f"{day + timedelta(days=1)}T00:00", spec.time_zone)
+    last_event_day = date.fromisoformat(spec.ends_local.partition("T")[0])
+    year, month_index = divmod(
+        last_event_day.year * 12 + last_event_day.month - 1 + limits.INVOICE_MONTHS, 12
+    )
+    last_request_day = date(
+        year, month_index + 1, min(last_event_day.day, monthrange(year, month_index + 1)[1])
+    )
+    return instant_ms(f"{last_request_day + timedelta(days=1)}T00:00", spec.time_zone)
 
 
 def owed_minor(invoice: Invoice) -> int:
@@ -269,7 +276,7 @@ def owed_minor(invoice: Invoice) -> int:
 
 
 def gift_minor(invoice: Invoice, texts: InvoiceTexts) -> int:
-    """Return the donated part of a receipt, which is the price in excess of the tickets' value."""
+    """Return the donated part of a receipt. Two €100 tickets for a dinner worth €30 donate €140."""
     if not texts.deductible:
         return 0
     return sum(
@@ -280,8 +287,9 @@ def gift_minor(invoice: Invoice, texts: InvoiceTexts) -> int:
 
 
 def lacks_address(invoice: Invoice, texts: InvoiceTexts) -> bool:
-    """Whether the invoice needs the buyer's address but has none, as when its total grew after the
-    request.
+    """Return whether the total is high enough to require the buyer's address, but the address is incomplete.
+
+    This can happen when the total grows after the invoice was requested.
     """
     needed = needs_address(invoice.currency, invoice.total_minor())
     return needed and bool(texts.buyer.missing_address_fields()) and not texts.receipt and not invoice.cancels
@@ -308,5 +316,7 @@ def title_of(line: InvoiceLine, texts: InvoiceTexts, language: str) -> str:
         title = f"{title}, {day_of(line.day, texts, language)}"
     if not line.kept:
         return title
+    # The fee is for a change to a cheaper ticket, for a cancellation whose refund the organizer has yet to
+    # decide, or for any other cancellation.
     key = "downgrade" if line.downgrade else "undecided" if line.undecided else "kept"
     return str(texts_in(language, "invoices")[key].format(title=title))

@@ -1,8 +1,11 @@
-"""Writes the XML of an electronic invoice: EN 16931 as UN/CEFACT Cross Industry Invoice, with what its
-national profile adds (`invoices/profiles.py`).
+"""Writes an invoice as XML that the buyer's accounting software can import.
 
-Line amounts are net. Rounding differences are distributed among the lines, so that they add up to the total
-of their tax rate.
+The content follows the European standard EN 16931, in the syntax of the UN/CEFACT Cross Industry Invoice. A
+national `Profile` adds fields for France, or for German public bodies (XRechnung). `_leaf` and `_node` omit
+empty elements, so optional fields need no conditions.
+
+Ticket prices include VAT, but the standard wants net line amounts. Rounding differences are distributed among
+the lines, so that they add up to the total of their tax rate.
 """
 
 from __future__ import annotations
@@ -55,10 +58,12 @@ def has_electronic(invoice: Invoice, texts: InvoiceTexts) -> bool:
     Receipts and test-mode samples have none, and neither do invoices with an amount that needs a third
     decimal, as in Kuwaiti dinars.
     """
-    unit = 10 ** max(0, MINOR_DIGITS.get(invoice.currency, 2) - _DIGITS_MAX)
+    smallest_writable_minor = 10 ** max(0, MINOR_DIGITS.get(invoice.currency, 2) - _DIGITS_MAX)
     sums = [amount for rate in rate_sums(invoice.lines) for amount in (rate.net_minor, rate.tax_minor)]
     amounts = [*sums, *line_nets(invoice.lines), owed_minor(invoice)]
-    return not (texts.receipt or invoice.is_test_mode) and not any(amount % unit for amount in amounts)
+    return not (texts.receipt or invoice.is_test_mode) and not any(
+        amount % smallest_writable_minor for amount in amounts
+    )
 
 
 def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: Mapping[str, str]) -> bytes:
@@ -115,17 +120,19 @@ def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
     A line's `seats` are its ticket numbers. The unit code `C62` means one item.
     """
     items = []
-    for number, (line, net_minor) in enumerate(
+    for line_number, (line, net_minor) in enumerate(
         zip(invoice.lines, line_nets(invoice.lines), strict=True), start=1
     ):
         net = _amount(net_minor, invoice.currency)
         count = str(len(line.seats))
         title = title_of(line, texts, invoice.language)
-        names = ", ".join(texts.names[ticket] for ticket in line.seats if ticket in texts.names)
+        names = ", ".join(
+            texts.names[ticket_number] for ticket_number in line.seats if ticket_number in texts.names
+        )
         items.append(
             _node(
                 "ram:IncludedSupplyChainTradeLineItem",
-                _node("ram:AssociatedDocumentLineDocument", _leaf("ram:LineID", str(number))),
+                _node("ram:AssociatedDocumentLineDocument", _leaf("ram:LineID", str(line_number))),
                 _node("ram:SpecifiedTradeProduct", _leaf("ram:Name", title), _leaf("ram:Description", names)),
                 _node(
                     "ram:SpecifiedLineTradeAgreement",
@@ -155,17 +162,17 @@ def _agreement(texts: InvoiceTexts) -> str:
     is_french = texts.profile is Profile.FRANCE
     seller_siren, buyer_siren = (siren_of(seller), siren_of(buyer)) if is_french else ("", "")
     contact = _contact(seller) if texts.profile is Profile.XRECHNUNG else ""
-    buyer_address = (
+    buyer_routing_address = (
         _identifier("ram:URIID", buyer.leitweg_id, _LEITWEG_ID)
         or _identifier("ram:URIID", buyer_siren, _FRENCH_DIRECTORY)
         or _identifier("ram:URIID", texts.buyer_email, _EMAIL)
     )
-    seller_address = _identifier("ram:URIID", seller.email, _EMAIL)
+    seller_routing_address = _identifier("ram:URIID", seller.email, _EMAIL)
     return _node(
         "ram:ApplicableHeaderTradeAgreement",
         _leaf("ram:BuyerReference", buyer.leitweg_id),
-        _party(_SELLER, seller, seller_siren, seller_address, contact),
-        _party("ram:BuyerTradeParty", buyer, buyer_siren, buyer_address),
+        _party(_SELLER, seller, seller_siren, seller_routing_address, contact),
+        _party("ram:BuyerTradeParty", buyer, buyer_siren, buyer_routing_address),
         _node("ram:BuyerOrderReferencedDocument", _leaf("ram:IssuerAssignedID", texts.buyer.order)),
     )
 
@@ -179,15 +186,17 @@ def _contact(seller: InvoiceParty) -> str:
     )
 
 
-def _party(name: str, party: InvoiceParty, siren: str, electronic_address: str, contact: str = "") -> str:
+def _party(tag: str, party: InvoiceParty, siren: str, electronic_address: str, contact: str = "") -> str:
     """Return the seller's or buyer's element. The scheme `FC` marks a tax number, and `VA` a VAT id."""
     vat_id = international_vat_id(party.vat_id, party.country)
-    other_id = "" if vat_id else party.vat_id
-    tax_number = (party.tax_number or other_id) if name == _SELLER else ""  # buyers have no such field
+    # A number that has no international form cannot be sent as a VAT id.
+    national_id = "" if vat_id else party.vat_id
+    tax_number = (party.tax_number or national_id) if tag == _SELLER else ""  # buyers have no such field
     return _node(
-        name,
-        # A seller needs one of these numbers besides the tax number (BR-CO-26).
-        _leaf("ram:ID", other_id or ("" if vat_id or party.registration else party.tax_number)),
+        tag,
+        # Rule BR-CO-26 of the standard requires a seller's VAT id, commercial register entry (`registration`)
+        # or general id. The tax number serves as the general id if there is no other.
+        _leaf("ram:ID", national_id or ("" if vat_id or party.registration else party.tax_number)),
         _leaf("ram:Name", party.name),
         _node(
             "ram:SpecifiedLegalOrganization",
@@ -211,15 +220,15 @@ def _party(name: str, party: InvoiceParty, siren: str, electronic_address: str, 
 def _payment_means(invoice: Invoice, texts: InvoiceTexts) -> str:
     """Return the element with the bank account if an amount is due. XRechnung always requires a type code."""
     account = texts.account
-    name = "ram:SpecifiedTradeSettlementPaymentMeans"
+    tag = "ram:SpecifiedTradeSettlementPaymentMeans"
     if account is None or not owed_minor(invoice):
         return (
-            _node(name, _leaf("ram:TypeCode", _MEANS_NOT_DEFINED))
+            _node(tag, _leaf("ram:TypeCode", _MEANS_NOT_DEFINED))
             if texts.profile is Profile.XRECHNUNG
             else ""
         )
     return _node(
-        name,
+        tag,
         _leaf("ram:TypeCode", _SEPA if invoice.currency == "EUR" else _TRANSFER),
         _node(
             "ram:PayeePartyCreditorFinancialAccount",
@@ -237,6 +246,7 @@ def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
     sums = rate_sums(invoice.lines)
     total_minor = invoice.total_minor()
     tax_minor = sum(rate.tax_minor for rate in sums)
+    # A credit note (`cancels`) states its whole total as payable, with nothing prepaid.
     due_minor = total_minor if invoice.cancels else owed_minor(invoice)
     taxes = [
         _node(
@@ -276,9 +286,7 @@ def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
 
 
 def _rate(tax_bp: int) -> tuple[str, str]:
-    """Return the elements for the tax category (`S` is taxed, `E` exempt) and a rate given in basis
-    points.
-    """
+    """Return the elements for the tax category (`S` is taxed, `E` exempt) and rate (1900 is 19%)."""
     return (
         _leaf("ram:CategoryCode", "S" if tax_bp else "E"),
         _leaf("ram:RateApplicablePercent", f"{Decimal(tax_bp) / 100:.2f}"),
@@ -291,8 +299,8 @@ def _amount(minor: int, currency: str) -> str:
     return str(amount if digits <= _DIGITS_MAX else amount.quantize(Decimal("0.01")))
 
 
-def _identifier(name: str, value: str, scheme: str) -> str:
-    return _leaf(name, value, f'schemeID="{scheme}"')
+def _identifier(tag: str, value: str, scheme: str) -> str:
+    return _leaf(tag, value, f'schemeID="{scheme}"')
 
 
 def _date(day: str, namespace: str = "udt") -> str:
@@ -300,13 +308,13 @@ def _date(day: str, namespace: str = "udt") -> str:
     return _leaf(f"{namespace}:DateTimeString", day.replace("-", ""), 'format="102"')
 
 
-def _leaf(name: str, text: str, attribute: str = "") -> str:
+def _leaf(tag: str, text: str, attribute: str = "") -> str:
     """Return an XML element with this text, or "" if the text is empty."""
     escaped = escape(_NOT_IN_XML.sub("", text), quote=False).strip()
-    return f"<{name}{' ' if attribute else ''}{attribute}>{escaped}</{name}>" if escaped else ""
+    return f"<{tag}{' ' if attribute else ''}{attribute}>{escaped}</{tag}>" if escaped else ""
 
 
-def _node(name: str, *parts: str) -> str:
+def _node(tag: str, *parts: str) -> str:
     """Return an XML element with these children, or "" if they are all empty."""
     inner = "".join(parts)
-    return f"<{name}>{inner}</{name}>" if inner else ""
+    return f"<{tag}>{inner}</{tag}>" if inner else ""

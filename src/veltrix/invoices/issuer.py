@@ -1,5 +1,8 @@
-"""The organizer's invoice settings, such as the seller's details, which apply to all invoices: the API
-operations to read and save them, and their lookup for issuing invoices."""
+"""Stores what an organizer's invoices say about the seller: name, address, tax numbers and notes.
+
+The API and the code that issues invoices see one `InvoiceDetails` object. It is stored as two records,
+`_BasicDetails` and `_ExtraDetails`, so that release 0.7.0 can still read the fields that it knows.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +32,8 @@ from veltrix.web.operations import ORGANIZER, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 T = TypeVar("T")
-_PROFILE_ID: Final = "profiles"
-"""The id of the record that stores an organizer's `_ProfileDetails`."""
+_EXTRA_DETAILS_ID: Final = "profiles"
+"""The id of the record that stores an organizer's `_ExtraDetails`."""
 
 
 class BuyerForm(NamedTuple):
@@ -43,7 +46,7 @@ class BuyerForm(NamedTuple):
     """Whether the seller can issue XRechnung, the e-invoice format of German public bodies."""
 
 
-class _ProfileDetails(msgspec.Struct):
+class _ExtraDetails(msgspec.Struct):
     """Newer seller fields, stored separately because release 0.7.0 rejects unknown `_BasicDetails` fields."""
 
     contact: str = ""
@@ -62,7 +65,7 @@ class _BasicDetails(msgspec.Struct, forbid_unknown_fields=True):
     country: CountryCode = ""
     vat_id: Line = ""
     tax_number: Line = ""
-    registration: Line = ""
+    registration: Line = ""  # the entry in a commercial register
     email: Line = ""
     exempt: Annotated[str, Meta(max_length=limits.INVOICE_NOTE_MAX_CHARS)] = ""
     note: Annotated[str, Meta(max_length=limits.INVOICE_NOTE_MAX_CHARS)] = ""
@@ -84,7 +87,7 @@ class InvoiceDetails(_BasicDetails):
 
     contact: Line = ""
     phone: Line = ""
-    late_penalty: Line = ""
+    late_penalty: Line = ""  # the penalty rate for late payment, which French invoices state
     region: Line = ""
 
     @property
@@ -135,22 +138,22 @@ class InvoiceDetailsOperations:
     ) -> None:
         self._brandings = brandings
         self._clock = clock
-        self._records = RecordStore(documents, signer, entropy, INVOICE_DETAILS, _BasicDetails)
-        self._cache = RecordCache(self._records, clock, _BasicDetails(""))
-        self._profile_records = RecordStore(documents, signer, entropy, INVOICE_DETAILS, _ProfileDetails)
-        self._profile_cache = RecordCache(self._profile_records, clock, _ProfileDetails())
+        self._basic_records = RecordStore(documents, signer, entropy, INVOICE_DETAILS, _BasicDetails)
+        self._basic_cache = RecordCache(self._basic_records, clock, _BasicDetails(name=""))
+        self._extra_records = RecordStore(documents, signer, entropy, INVOICE_DETAILS, _ExtraDetails)
+        self._extra_cache = RecordCache(self._extra_records, clock, _ExtraDetails())
 
     async def offered(self, organizer: str) -> InvoiceDetails | None:
         """Return the details from a cache of a few seconds, or None if the organizer offers no invoices."""
-        basic = await self._cache.get(organizer, INVOICE_DETAILS_ID)
-        if not basic.name:
+        basic = await self._basic_cache.get(organizer, INVOICE_DETAILS_ID)
+        if not basic.name:  # the cache's default, so nothing is saved
             return None
         return InvoiceDetails(
-            **asdict(basic), **asdict(await self._profile_cache.get(organizer, _PROFILE_ID))
+            **asdict(basic), **asdict(await self._extra_cache.get(organizer, _EXTRA_DETAILS_ID))
         )
 
     async def exist(self, organizer: str) -> bool:
-        return await self._records.get(organizer, INVOICE_DETAILS_ID) is not None
+        return await self._basic_records.get(organizer, INVOICE_DETAILS_ID) is not None
 
     async def postal_address(self, organizer: str) -> PostalAddress | None:
         """Return the seller's address, or None unless street, city and country are known."""
@@ -161,11 +164,11 @@ class InvoiceDetailsOperations:
 
     async def load(self, organizer: str) -> InvoiceDetails:
         """Return the organizer's details, bypassing the cache. Raises `Problem` if none are saved."""
-        basic = await self._records.get(organizer, INVOICE_DETAILS_ID)
+        basic = await self._basic_records.get(organizer, INVOICE_DETAILS_ID)
         if basic is None:
             raise Problem("no_invoice_details")
-        profile = await self._profile_records.get(organizer, _PROFILE_ID)
-        return InvoiceDetails(**asdict(basic.value), **(asdict(profile.value) if profile else {}))
+        extra = await self._extra_records.get(organizer, _EXTRA_DETAILS_ID)
+        return InvoiceDetails(**asdict(basic.value), **(asdict(extra.value) if extra else {}))
 
     @Operation(
         "GET",
@@ -202,19 +205,20 @@ class InvoiceDetailsOperations:
         body.vat_id = parse_vat_id(body.vat_id, body.country) or ""
         now_ms = self._clock.now_ms()
         basic = _BasicDetails(**{name: getattr(body, name) for name in _BasicDetails.__struct_fields__})
-        before = await self._records.get(organizer, INVOICE_DETAILS_ID)
-        await _replace(self._records, organizer, INVOICE_DETAILS_ID, basic, now_ms)
+        before = await self._basic_records.get(organizer, INVOICE_DETAILS_ID)
+        await _replace(self._basic_records, organizer, INVOICE_DETAILS_ID, basic, now_ms)
         await self._brandings.sync_with_invoice_details(
             organizer, asdict(before.value) if before else {}, asdict(basic)
         )
-        self._cache.invalidate(organizer, INVOICE_DETAILS_ID)
-        profile = _ProfileDetails(body.contact, body.phone, body.late_penalty, body.region)
-        await _replace(self._profile_records, organizer, _PROFILE_ID, profile, now_ms)
-        self._profile_cache.invalidate(organizer, _PROFILE_ID)
+        self._basic_cache.invalidate(organizer, INVOICE_DETAILS_ID)
+        extra = _ExtraDetails(body.contact, body.phone, body.late_penalty, body.region)
+        await _replace(self._extra_records, organizer, _EXTRA_DETAILS_ID, extra, now_ms)
+        self._extra_cache.invalidate(organizer, _EXTRA_DETAILS_ID)
         return body
 
 
 async def _replace(records: RecordStore[T], organizer: str, record_id: str, value: T, now_ms: int) -> None:
+    """Create or overwrite a record. Raises `Problem` if another request writes it at the same time."""
     if not await records.put(organizer, record_id, await records.get(organizer, record_id), value, now_ms):
         raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
 

@@ -1,11 +1,13 @@
 """Issues and reads the invoices of orders, for the API and the checkout.
 
-Issuing collects names and addresses (`InvoiceTexts`), encrypts them, and submits the command that assigns the
+A buyer asks for an invoice at checkout (`build_invoice_request`) or later (`write`). Both methods collect the
+names and addresses (`InvoiceTexts`) and encrypt them. The business rules then add the amounts and assign the
 invoice number.
 
-An order can span several registrations, its "parts", such as one for each date of a course. Its `Bill`
-combines them, and only the billing registration (`bill.registration`) stores invoices. A caller is either a
-buyer with the secret link to their registration, or the organizer, whose `access.link` is None.
+An order for three occurrences of a workshop has three registrations, its "parts", but one invoice. The
+order's `Bill` sums their charges, and names the billing registration (`bill.registration`), which stores the
+invoice. The caller may have come through any of the three: a buyer with the secret link to that registration
+(`access.link`), or the organizer, who has no link.
 """
 
 from __future__ import annotations
@@ -134,7 +136,7 @@ class InvoiceService:
     async def _has_stale_address(self, registration: Registration, bill: Bill) -> bool:
         """Return whether a correction of the buyer's e-mail address has yet to reach `registration`.
 
-        The link to `registration` may then have been mailed to a stranger.
+        The link to `registration` may have gone to a mistyped address, so it must not reveal the invoice.
         """
         # `corrected` has one entry for each correction of the address.
         if len(registration.corrected or ()) >= len(bill.registration.corrected or ()):
@@ -199,13 +201,13 @@ class InvoiceService:
         `language` applies if the buyer makes the request. If the organizer does, the invoice uses the
         language of the current invoice, or else the buyer's preferred language.
         """
-        is_test_mode = await self.uses_test_money(access)
+        is_sample = await self.uses_test_money(access)
         may_get_sample = access.link is None or access.registration.is_test
-        if is_test_mode and (not may_get_sample or bill is None or not bill.accepts_sample_invoice):
+        if is_sample and (not may_get_sample or bill is None or not bill.accepts_sample_invoice):
             raise Problem("practice_invoice")
         if bill is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-        billing = await self._billing_access(access, bill)
+        billing_access = await self._billing_access(access, bill)
         details = await self.details.load(bill.cached_event.event.organizer)
         _validate_buyer(bill, buyer, details, language)
         if details.receipts and bill.is_unpaid:
@@ -213,19 +215,19 @@ class InvoiceService:
         person = await self._buyer_in(bill.registration, bill)
         if person is None:
             raise Problem("person_erased")
-        existing = await self.current_texts(bill) if bill.documents or is_test_mode else None
+        previous_texts = await self.current_texts(bill) if bill.documents or is_sample else None
         texts = await self._add_order_details(
-            bill, _build_texts(details, buyer, person.name, person.email), existing
+            bill, _build_texts(details, buyer, person.name, person.email), previous_texts
         )
         if access.link is None:
             preferred = person.locale or bill.cached_event.event.spec.title.default
             language = preferred if bill.invoice is None else bill.invoice.language
-        if is_test_mode and existing is not None:
-            if existing.buyer != texts.buyer:
+        if is_sample and previous_texts is not None:  # a sample's recipient cannot be changed
+            if previous_texts.buyer != texts.buyer:
                 raise Problem("practice_invoice")
             return
-        if existing is not None and _repeats_open_invoice(
-            bill, existing, texts, by_organizer=access.link is None
+        if previous_texts is not None and _repeats_open_invoice(
+            bill, previous_texts, texts, by_organizer=access.link is None
         ):
             return
         max_documents = limits.REQUESTED_INVOICES_MAX if access.link is None else limits.INVOICES_BY_BUYER_MAX
@@ -244,9 +246,9 @@ class InvoiceService:
         plaintext = msgspec.json.encode(texts)
         payload = encrypt_content(plaintext, key, nonce, event.id, registration.id, key_id)
         command = bill.reissue_command(prefix, language, payload)
-        await submit(billing, command)
-        if issued := await self._ports.queries.registration(registration.id):
-            await self.reconciler.review(issued, bill.order)  # another registration may have changed
+        await submit(billing_access, command)
+        if updated := await self._ports.queries.registration(registration.id):
+            await self.reconciler.review(updated, bill.order)  # another registration may have changed
 
     async def _billing_access(self, access: RegistrationAccess, bill: Bill) -> RegistrationAccess:
         """Return the caller's access to the billing registration.
@@ -257,34 +259,41 @@ class InvoiceService:
             raise Problem("unavailable").retry_after(1)
         if access.link is None:
             return RegistrationAccess(bill.registration, bill.cached_event)
-        holder = _buyer_holder_version(bill)
-        if holder is None or not await self.buyer_may_request(access, bill):
-            is_over = bill.invoice is None and len(orders_of(access.registration)) == 1
-            raise Problem((Refusal.EVENT_ENDED if is_over else Refusal.ORGANIZER_MUST_CHANGE).value)
-        link = self._signer.link(bill.registration.id, holder)
-        return RegistrationAccess(bill.registration, bill.cached_event, holder, link)
+        holder_version = _buyer_holder_version(bill)
+        if holder_version is None or not await self.buyer_may_request(access, bill):
+            is_deadline_the_cause = bill.invoice is None and len(orders_of(access.registration)) == 1
+            raise Problem(
+                (Refusal.EVENT_ENDED if is_deadline_the_cause else Refusal.ORGANIZER_MUST_CHANGE).value
+            )
+        link = self._signer.link(bill.registration.id, holder_version)
+        return RegistrationAccess(bill.registration, bill.cached_event, holder_version, link)
 
     async def _add_order_details(
         self, bill: Bill, texts: InvoiceTexts, previous_texts: InvoiceTexts | None
     ) -> InvoiceTexts:
-        """Add the attendees and how to pay. New holders are never named on the buyer's invoice."""
+        """Add the attendees and how to pay. The recipient of a transferred ticket is never named."""
         texts.names = {} if previous_texts is None else dict(previous_texts.names)
-        parts = [part for part in bill.all_parts if order_of(part.registration) == bill.order]
-        decrypted = await decrypt_registrations(self._ports.vault, [part.registration for part in parts])
-        for part, data in zip(parts, decrypted, strict=True):
+        parts_still_held = [part for part in bill.all_parts if order_of(part.registration) == bill.order]
+        decrypted = await decrypt_registrations(
+            self._ports.vault, [part.registration for part in parts_still_held]
+        )
+        for part, personal_data in zip(parts_still_held, decrypted, strict=True):
             for index, ticket in enumerate(part.registration.seats):
-                attendee = attendee_out(part.registration, index, data) if ticket.addon is UNSET else None
+                attendee = (
+                    attendee_out(part.registration, index, personal_data) if ticket.addon is UNSET else None
+                )
                 if attendee is not None and attendee.name:
                     texts.names[part.numbers[ticket.number]] = attendee.name
         spec = bill.cached_event.event.spec
         payment = bill.registration.payment
         method = None if payment is UNSET else payment.method
-        is_over = (
+        has_event_ended = (
             max(part.cached_event.event.spec.ends_ms() for part in bill.all_parts)
             <= self._ports.clock.now_ms()
         )
         texts.at_door = method is PaymentMethod.AT_DOOR
-        if method is PaymentMethod.TRANSFER or (texts.at_door and is_over):
+        # Nobody can pay at the door once the event has ended, so the invoice then asks for a bank transfer.
+        if method is PaymentMethod.TRANSFER or (texts.at_door and has_event_ended):
             reference = payment_reference(bill.registration, bill.order)
             texts.account, texts.at_door = _account(spec, reference), False
         texts.any_day = spec.sells_passes
@@ -319,6 +328,7 @@ class InvoiceService:
         if faults and not is_rebooking:
             raise invalid_body(*faults)
         texts = _build_texts(details, buyer, body.contact.name.strip(), body.contact.email.strip())
+        # Store every offered way to pay. When the texts are read, only the chosen one is kept.
         texts.account = _account(event.spec)
         texts.at_door = event.spec.payment is not None and event.spec.payment.at_door
         texts.any_day = event.spec.sells_passes
@@ -346,13 +356,12 @@ class InvoiceService:
     async def _choose_language(self, event: Event, locale: str) -> str:
         """Choose a fully translated language.
 
-        Invoices are rendered on each download, so completing a translation would otherwise change issued
-        ones.
+        Invoices are rendered on each download, so completing a translation would change issued ones.
         """
         branding = await self._brandings.find(event.organizer, event.id)
-        written = written_languages(branding.languages, event.spec.languages)
-        complete = [language for language in written if language in STANDARD_LANGUAGES]
-        return language_of(locale, among=complete or STANDARD_LANGUAGES)
+        offered = written_languages(branding.languages, event.spec.languages)
+        fully_translated = [language for language in offered if language in STANDARD_LANGUAGES]
+        return language_of(locale, among=fully_translated or STANDARD_LANGUAGES)
 
     async def read(self, registration: Registration) -> list[tuple[Invoice, InvoiceTexts | None]]:
         """The registration's invoices with their texts."""
@@ -390,18 +399,19 @@ class InvoiceService:
         def to_export(invoice: Invoice | None, texts: InvoiceTexts | None) -> PersonInvoice:
             years = self._settings.current.invoice_years
             return PersonInvoice(
-                registration.id,
-                None if invoice is None else invoice.name,
-                None if invoice is None else invoice.date,
-                invoice is not None and invoice.cancels is True,
-                registration.total_minor() if invoice is None else invoice.total_minor(),
-                registration.seats[0].currency,
-                None if texts is None else buyer_of(texts),
-                [] if texts is None else list(dict.fromkeys(texts.names.values())),
-                None if invoice is None else registration.kept_until(invoice, years),
-                (texts and texts.buyer_email) or None,
+                registration=registration.id,
+                number=None if invoice is None else invoice.name,
+                date=None if invoice is None else invoice.date,
+                cancels=invoice is not None and invoice.cancels is True,
+                total_minor=registration.total_minor() if invoice is None else invoice.total_minor(),
+                currency=registration.seats[0].currency,
+                buyer=None if texts is None else buyer_of(texts),
+                attendees=[] if texts is None else list(dict.fromkeys(texts.names.values())),
+                kept_until=None if invoice is None else registration.kept_until(invoice, years),
+                buyer_email=(texts and texts.buyer_email) or None,
             )
 
+        # Correcting an e-mail address also raises the version, so one person can have a range of versions.
         holder_ranges = [range(registration.held_since(holder), holder + 1) for holder in holders]
         invoices = [
             to_export(invoice, texts)
@@ -420,7 +430,11 @@ class InvoiceService:
         return needs_address(bill.registration.seats[0].currency, bill.total_minor)
 
     async def uses_test_money(self, access: RegistrationAccess) -> bool:
-        """Whether the registration is paid only with test money, and so gets no invoice number."""
+        """Return whether the registration is paid, or about to be paid, only with test money.
+
+        That happens in the event's test mode, or with a payment provider's test key (`is_test`). Such an
+        order gets an unnumbered sample instead of an invoice.
+        """
         registration = access.registration
         if registration.payment is UNSET or registration.has_sample_invoice or registration.invoices:
             return registration.has_sample_invoice
@@ -450,8 +464,9 @@ class InvoiceService:
 
 
 def _buyer_holder_version(bill: Bill) -> int | None:
-    """Return the holder version under which the buyer held the billing registration, or None if
-    unrecorded.
+    """Return the holder version of the buyer's link to the billing registration, or None if unrecorded.
+
+    The version rises with each ticket transfer, so a buyer who gave the ticket away has an earlier one.
     """
     if order_of(bill.registration) == bill.order:
         return bill.registration.holder
@@ -491,7 +506,7 @@ def _account(spec: EventSpec, reference: str = "") -> InvoiceBankAccount | None:
 
 
 def _paid_on(bill: Bill) -> str:
-    """The day of the order's last payment; empty if it is not known."""
+    """Return the day of the order's last payment that was not returned in full, or "" if it is unknown."""
     statement = order_statement(
         bill.order, [(part.cached_event.event, part.registration) for part in bill.all_parts]
     )
@@ -505,7 +520,10 @@ def _paid_on(bill: Bill) -> str:
 def _address_faults(
     pointer: str, buyer: Buyer, details: InvoiceDetails, total: tuple[str, int], language: str
 ) -> Iterator[FieldFault]:
-    """Yield a fault for each missing address field that this total requires. Receipts require none."""
+    """Yield a fault for each missing address field. Receipts and small invoices need no address.
+
+    `pointer` is the buyer's JSON path in the request, and `total` is (currency, amount in minor units).
+    """
     if details.receipts or not needs_address(*total):
         return
     above_minor = limits.INVOICE_ADDRESS_ABOVE_MINOR[total[0]]
@@ -545,5 +563,6 @@ def _build_texts(
         details.exempt,
         details.note,
         profile=profile,
+        # A French e-invoice is routed by the buyer's company number (SIREN), or else by e-mail address.
         buyer_email=contact_email if profile is Profile.FRANCE and not siren_of(party) else "",
     )

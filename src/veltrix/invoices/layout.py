@@ -1,8 +1,10 @@
 """Formats the labels and amounts of an invoice in its language, as data for the PDF template.
 
-In the stored invoice, `cancels` marks a credit note, `about` names the document that is cancelled or
-replaced, and a line's `seats` are ticket numbers. Amounts ending in `_minor` are in minor units, such as
-cents.
+The inputs are the stored `Invoice`, with its amounts in minor units such as cents, and its decrypted names
+and addresses (`InvoiceTexts`). The same layout serves receipts and credit notes (`invoice.cancels`).
+
+The PDF is rendered anew for each download, but an issued invoice must never change. Invoices from earlier
+releases therefore keep the wording and formats of those releases.
 """
 
 from __future__ import annotations
@@ -56,18 +58,19 @@ class _InvoiceLayout:
     def __init__(self, invoice: Invoice, content: InvoiceTexts) -> None:
         self._invoice = invoice
         self._content = content
-        # An issued invoice must never change, so it stores its country's conventions for addresses, numbers
-        # and labels. Invoices of releases up to 0.7.0 have none, and keep the German ones.
+        # An invoice stores its country's conventions for addresses, numbers and labels. Invoices of releases
+        # up to 0.7.0 have none, and keep the German ones.
         self._conventions = content.conventions or InvoiceConventions(
             _lines_until_0_7(content.seller), _lines_until_0_7(content.buyer)
         )
         self._words: Mapping[str, Any] = {**texts(invoice.language, "invoices"), **self._conventions.words}
-        self._taxed = any(line.tax_bp for line in invoice.lines)
+        self._has_vat = any(line.tax_bp for line in invoice.lines)
 
     def electronic(self) -> bytes | None:
         if not has_electronic(self._invoice, self._content):
             return None
         content = self._content
+        # The XML must give a reason for untaxed lines, so a default stands in for the seller's own.
         if not content.exempt:
             content = msgspec.structs.replace(content, exempt=self._words["exempt"])
         return write_electronic(
@@ -153,6 +156,8 @@ class _InvoiceLayout:
             "tax_number": party.tax_number,
             "registration": party.registration,
         }
+        # Print the French company number (SIREN) unless the commercial register entry (`registration`)
+        # already contains it.
         if (siren := self._siren(party)) not in re.sub(r"\D", "", party.registration):
             identifiers["siren"] = siren
         return [self._words[name].format(number=number) for name, number in identifiers.items() if number]
@@ -165,9 +170,9 @@ class _InvoiceLayout:
         return [f"{seller.contact}, {seller.phone}"] if self._content.profile is Profile.XRECHNUNG else []
 
     def _legal_notes(self) -> dict[str, str]:
-        """Return the notes that French law requires, by subject code.
+        """Return the notes on late and early payment that French law requires, by their code in the XML.
 
-        The seller may override the legal penalty.
+        The seller may override the statutory penalty rate.
         """
         if self._content.profile is not Profile.FRANCE:
             return {}
@@ -183,13 +188,13 @@ class _InvoiceLayout:
         invoice = self._invoice
         words = self._words
         buyer = self._content.buyer
-        service = " – ".join(dict.fromkeys(self._day(day) for day in (invoice.starts, invoice.ends)))
+        service_period = " – ".join(dict.fromkeys(self._day(day) for day in (invoice.starts, invoice.ends)))
         paid_on = "" if invoice.cancels or not self._content.paid_on else self._day(self._content.paid_on)
         rows = [
             (words["number"], invoice.name),
             (words["date"], self._day(invoice.date)),
             (words["paid_on"], paid_on),
-            (words["service"], service),
+            (words["service"], service_period),
             (words["order"], buyer.order),
             (words["buyer_vat_id"], buyer.vat_id),
             (words["buyer_tax_number"], buyer.tax_number),
@@ -200,22 +205,23 @@ class _InvoiceLayout:
 
     def _column_headings(self) -> list[str]:
         words = self._words
-        if self._taxed:
+        if self._has_vat:
             return [words["item"], words["count"], words["price_taxed"], words["tax"], words["amount"]]
         return [words["item"], words["count"], words["price"], words["amount"]]
 
     def _row(self, line: InvoiceLine) -> dict[str, Any]:
-        names = [self._content.names[number] for number in line.seats if number in self._content.names]
-        numbers = [str(len(line.seats)), self._amount(line.price_minor)]
-        if self._taxed:
-            numbers.append(self._percent(line.tax_bp))
-        numbers.append(self._amount(line.price_minor * len(line.seats)))
+        """Return the table row for a line of identical tickets, whose numbers are in `line.seats`."""
+        names = [self._content.names[ticket] for ticket in line.seats if ticket in self._content.names]
+        numeric_cells = [str(len(line.seats)), self._amount(line.price_minor)]
+        if self._has_vat:
+            numeric_cells.append(self._percent(line.tax_bp))
+        numeric_cells.append(self._amount(line.price_minor * len(line.seats)))
         title = title_of(line, self._content, self._invoice.language)
-        return {"title": title, "names": ", ".join(dict.fromkeys(names)), "numbers": numbers}
+        return {"title": title, "names": ", ".join(dict.fromkeys(names)), "numbers": numeric_cells}
 
     def _sums(self) -> list[list[str]]:
         """Net and tax for each rate, if there is any tax."""
-        if not self._taxed:
+        if not self._has_vat:
             return []
         sums = rate_sums(self._invoice.lines)
         rows = [[self._words["net"], self._amount(sum(rate.net_minor for rate in sums))]]
@@ -254,17 +260,17 @@ class _InvoiceLayout:
         return str(words[self._how_to_pay()].format(amount=self._amount(due_minor), day=self._day(day)))
 
     def _how_to_pay(self) -> str:
-        """Return the key of the text that asks for payment.
-
-        It says "before" the due day, because a hold may end just after midnight. Documents without `look` are
-        from release 0.5 or earlier and keep their original wording.
-        """
+        """Return the key of the text that asks for payment."""
         invoice = self._invoice
+        # Only invoices of releases up to 0.5 lack a stored branding (`look`).
         has_legacy_wording = self._content.look is None
         if invoice.due is not UNSET:
+            # A reservation may expire just after midnight, so ask for payment "before" a future due day.
             return "pay_until" if has_legacy_wording or invoice.due <= invoice.date else "pay_before"
         if not self._content.at_door:
             return "pay"
+        # "pay_at_door" names the event's first day, which does not suit an event that has begun, or tickets
+        # that are valid on any day.
         if has_legacy_wording or (invoice.date <= invoice.starts and not self._content.any_day):
             return "pay_at_door"
         return "pay_at_door_begun" if invoice.date <= invoice.ends else "pay"
@@ -294,8 +300,8 @@ class _InvoiceLayout:
         return f"{name}_part" if self._invoice.partly else name
 
     def _banner(self) -> str:
-        """Return the notice that marks a test-mode sample, or explains a credit note so that nobody pays
-        it.
+        """Return the notice that marks a test-mode sample, or that tells the reader not to pay a credit
+        note.
         """
         if self._invoice.is_test_mode:
             return str(self._words["practice_note"])
@@ -306,16 +312,18 @@ class _InvoiceLayout:
         return str(self._words[self._text_key(meaning)].format(amount=amount, name=self._invoice.about or ""))
 
     def _notes(self) -> list[str]:
-        untaxed = any(not line.tax_bp and line.price_minor for line in self._invoice.lines)
-        exempt = (
-            (self._content.exempt or self._words["exempt"]) if untaxed and not self._content.receipt else ""
+        has_untaxed_price = any(not line.tax_bp and line.price_minor for line in self._invoice.lines)
+        exemption_note = (
+            (self._content.exempt or self._words["exempt"])
+            if has_untaxed_price and not self._content.receipt
+            else ""
         )
-        if exempt and self._taxed:  # the exemption applies only to the untaxed lines
+        if exemption_note and self._has_vat:  # the exemption applies only to the untaxed lines
             colon = texts(self._invoice.language, "formats")["colon"]
-            exempt = f"{format_percent(0, self._invoice.language)}{colon} {exempt}"
+            exemption_note = f"{format_percent(0, self._invoice.language)}{colon} {exemption_note}"
         # The organizer's note makes a receipt valid for the tax office, so a cancellation omits it.
         note = "" if self._content.receipt and self._invoice.cancels else self._content.note
-        notes = self._refunded_days_note(), exempt, note, " ".join(self._legal_notes().values())
+        notes = self._refunded_days_note(), exemption_note, note, " ".join(self._legal_notes().values())
         return list(filter(None, notes))
 
     def _refunded_days_note(self) -> str:

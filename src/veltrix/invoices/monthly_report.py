@@ -1,10 +1,12 @@
 """Computes the figures of the monthly accounting export: VAT by rate, totals and open invoices.
 
-The inputs are the documents (invoices and credit notes) and the journal, which records charges and movements
-of money (entries). Journal rows are added in groups, one for each fact (state change) that caused them.
+A report starts from the organizer's documents (invoices and credit notes). The caller then replays the
+accounting journal through `add_fact`, one fact (a change to a registration) at a time. Each `JournalRow`
+wraps, as its `row`, either a `Charge`, which changes what an order costs, or an `Entry`, which moves money.
 
-VAT is due on an invoice's date, and for orders without an invoice when money moves. If such an order is
-invoiced later, its earlier sales are reversed in the month of the invoice, so that they do not count twice.
+VAT is due on an invoice's date or, without an invoice, when money moves. If Ada pays €119 in March, March
+lists an uninvoiced sale of €119. If she gets an invoice in April, April lists the invoice and an uninvoiced
+sale of -€119, so that her VAT is not counted twice.
 """
 
 from __future__ import annotations
@@ -137,8 +139,10 @@ class MonthlyReport:
         """
         self._open_amounts: dict[tuple[str, str], OpenAmount] = {}
         """The open amounts by registration id and order id."""
-        self._balances = Counter[tuple[str, str, str]]()
-        """The money in accounts, by payment, registration and payer."""
+        self._money_held = Counter[tuple[str, str, str]]()
+        """The money that registrations hold, by the ids of the payment, the registration and the payer's
+        order.
+        """
         self._pending_chargebacks = Counter[str]()
         """The charged-back amounts that are not yet deducted from (offset against) an order, by payment."""
         self._closed_months = closed
@@ -179,49 +183,61 @@ class MonthlyReport:
     def add_fact(self, rows: Sequence[JournalRow]) -> None:
         """Add all rows of one fact. Its sales count on the day on which its money moved, if any did."""
         fact_row = rows[0]
+        # Ignore facts after the report's cutoff, so that a closed month always gives the same figures.
         if fact_row.seq > self._journal_position.get(fact_row.partition, 0):
             return
-        charges = [row.row for row in rows if isinstance(row.row, Charge)]
-        entries = [row.row for row in rows if isinstance(row.row, Entry)]
+        charges = [journal_row.row for journal_row in rows if isinstance(journal_row.row, Charge)]
+        entries = [journal_row.row for journal_row in rows if isinstance(journal_row.row, Entry)]
         day = next((entry.day for entry in entries if entry.kind in CASH_SIGNS), fact_row.row.day)
         for charge in charges:
             if (order := self._find_invoiced_order(charge.order)) and self._month_of(
                 fact_row, charge.day
             ) <= self.month:
                 order.charged_minor += charge.amount_minor
-        for row in rows:
-            if isinstance(row.row, Entry):
-                self._add_entry(row, row.row)
-            if self._month_of(row, row.row.day) <= self.month:
-                self._add_open_amount(row)
+        for journal_row in rows:
+            if isinstance(journal_row.row, Entry):
+                self._add_entry(journal_row, journal_row.row)
+            if self._month_of(journal_row, journal_row.row.day) <= self.month:
+                self._add_open_amount(journal_row)
         for sale in self._sales.apply(fact_row.registration, charges, entries):
             self._add_sale(fact_row, day, sale)
 
-    def _add_open_amount(self, row: JournalRow) -> None:
+    def _add_open_amount(self, journal_row: JournalRow) -> None:
         """Add a row to the open amounts: charges count for their order, and refunds for their payer."""
-        totals = totals_of(row.row)
-        payer = row.row.payer if isinstance(row.row, Entry) else row.row.order
-        for order, change in (
-            (row.row.order, Totals(due_minor=totals.due_minor)),
-            (payer, Totals(refund_minor=totals.refund_minor)),
+        totals = totals_of(journal_row.row)
+        payer_order_id = (
+            journal_row.row.payer if isinstance(journal_row.row, Entry) else journal_row.row.order
+        )
+        for order_id, change in (
+            (journal_row.row.order, Totals(due_minor=totals.due_minor)),
+            (payer_order_id, Totals(refund_minor=totals.refund_minor)),
         ):
-            previous = self._open_amounts.get((row.registration, order), OpenAmount(row, order, Totals()))
-            self._open_amounts[row.registration, order] = previous._replace(
+            previous = self._open_amounts.get(
+                (journal_row.registration, order_id), OpenAmount(journal_row, order_id, Totals())
+            )
+            self._open_amounts[journal_row.registration, order_id] = previous._replace(
                 totals=previous.totals.plus(change)
             )
-        if isinstance(entry := row.row, Entry):
+        if isinstance(entry := journal_row.row, Entry):
+            # An entry moves money between two bookkeeping accounts ("pots"). The sign is 1 if the money
+            # enters the registration, -1 if it leaves, and 0 otherwise.
             inflow_sign = (entry.from_pot in POTS_OUTSIDE_ACCOUNT) - (entry.to_pot in POTS_OUTSIDE_ACCOUNT)
-            self._balances[entry.payment, row.registration, payer] += inflow_sign * entry.amount_minor
+            self._money_held[entry.payment, journal_row.registration, payer_order_id] += (
+                inflow_sign * entry.amount_minor
+            )
+            # A chargeback takes money from `DISPUTED`. Deducting it from an order, or winning the dispute,
+            # puts the money back.
             if dispute_sign := (entry.from_pot is Pot.DISPUTED) - (entry.to_pot is Pot.DISPUTED):
                 self._pending_chargebacks[entry.payment] += dispute_sign * entry.amount_minor
 
     def open_amounts(self) -> list[OpenAmount]:
         """Return the amounts that are due, owed or disputed at the end of the month."""
-        remaining = +self._pending_chargebacks
+        # Spread each chargeback over the registrations that hold its payment. `+` copies the positive counts.
+        chargebacks_left = +self._pending_chargebacks
         disputed = Counter[tuple[str, str]]()
-        for (payment, registration, payer), held_minor in self._balances.items():
-            if (part_minor := min(held_minor, remaining[payment])) > 0:
-                remaining[payment] -= part_minor
+        for (payment, registration, payer), held_minor in self._money_held.items():
+            if (part_minor := min(held_minor, chargebacks_left[payment])) > 0:
+                chargebacks_left[payment] -= part_minor
                 disputed[registration, payer] += part_minor
         return [
             amount._replace(disputed_minor=disputed[key])
@@ -229,21 +245,23 @@ class MonthlyReport:
             if (any(amount.totals) or disputed[key]) and amount.row.event in self._titles
         ]
 
-    def _add_entry(self, row: JournalRow, entry: Entry) -> None:
-        if entry.kind is EntryKind.ALLOCATION:
+    def _add_entry(self, journal_row: JournalRow, entry: Entry) -> None:
+        """Add a movement of money to its order and to the month's totals."""
+        if entry.kind is EntryKind.ALLOCATION:  # only reassigns money within a registration
             return
         origin = self._origins.setdefault(
-            (row.registration, entry.refund or entry.payment), FactPosition(row.partition, row.seq)
+            (journal_row.registration, entry.refund or entry.payment),
+            FactPosition(journal_row.partition, journal_row.seq),
         )
         is_leaving = entry.to_pot in POTS_OUTSIDE_ACCOUNT
         amount_minor = -entry.amount_minor if is_leaving else entry.amount_minor
-        month = self._month_of(row, entry.day)
+        month = self._month_of(journal_row, entry.day)
         order = self._find_invoiced_order(entry.order)
         if entry.kind in CHARGEBACK_KINDS:  # a chargeback affects an order only once it is offset
             if month == self.month:
                 for name in ("chargebacks", "not_offset"):
-                    self._sums[row.currency, name] += CASH_SIGNS[entry.kind] * entry.amount_minor
-                self.cash_entries.append(CashEntry(row, entry, origin))
+                    self._sums[journal_row.currency, name] += CASH_SIGNS[entry.kind] * entry.amount_minor
+                self.cash_entries.append(CashEntry(journal_row, entry, origin))
             return
         if order is not None and month <= self.month:
             order.paid_minor += amount_minor
@@ -252,16 +270,20 @@ class MonthlyReport:
         if order is not None:
             order.unpaid_minor -= amount_minor
         else:
-            self._sums[row.currency, "overpaid"] += amount_minor
-        if entry.kind is EntryKind.MOVE:  # these add up to zero, unless money is in transit at midnight
-            self._sums[row.currency, "overpaid"] -= amount_minor
+            # Without an invoice, money counts as overpaid until `_add_sale` subtracts what it bought.
+            self._sums[journal_row.currency, "overpaid"] += amount_minor
+        if entry.kind is EntryKind.MOVE:  # between registrations; both halves normally cancel out
+            self._sums[journal_row.currency, "overpaid"] -= amount_minor
         elif entry.kind is EntryKind.CHARGEBACK_OFFSET:
-            self._sums[row.currency, "not_offset"] -= amount_minor
+            self._sums[journal_row.currency, "not_offset"] -= amount_minor
         else:
-            self._sums[row.currency, "refunds" if entry.kind in REFUND_KINDS else "payments"] += amount_minor
-            self.cash_entries.append(CashEntry(row, entry, origin))
+            self._sums[journal_row.currency, "refunds" if entry.kind in REFUND_KINDS else "payments"] += (
+                amount_minor
+            )
+            self.cash_entries.append(CashEntry(journal_row, entry, origin))
 
     def _add_sale(self, fact_row: JournalRow, day: str, sale: Sale) -> None:
+        """List a sale that has no invoice, or reverse an earlier sale whose order is now invoiced."""
         order = self._find_invoiced_order(sale.order)
         month = self._month_of(fact_row, day)
         if order is None:
@@ -276,6 +298,7 @@ class MonthlyReport:
             order.unpaid_minor -= sale.amount_minor
 
     def _month_of(self, fact_row: JournalRow, day: str) -> str:
+        """Return the month of `day` or, if that was closed before the fact happened, the next open month."""
         return self._closed_months.month_of_fact(day, fact_row.partition, fact_row.seq)
 
     def _find_invoiced_order(self, order_id: str) -> _InvoicedOrder | None:
@@ -290,15 +313,18 @@ class MonthlyReport:
         return list(dict.fromkeys(document.invoice.name for order in orders for document in order.invoices()))
 
     def sums(self) -> Counter[tuple[str, str]]:
-        """The totals by currency and kind; `cancellations` and `refunds` are negative.
+        """Return the totals by currency and kind; `cancellations` and `refunds` are negative.
 
-        Documents and `uninvoiced` sales differ from the money by `unpaid` less `overpaid`, `credited` (credit
-        notes without a refund) and `not_offset` (chargebacks). `open` is the sum of all open invoices.
+        Four totals explain why the month's sales differ from the money received: `unpaid`, `overpaid`,
+        `credited` (credit notes without a refund) and `not_offset` (chargebacks not deducted from an order).
+        `open` is the sum of all unpaid invoices, including those of earlier months.
         """
         sums = self._sums.copy()
         for (currency, _), amount_minor in self._uninvoiced_sales.items():
             sums[currency, "uninvoiced"] += amount_minor
         for order in self._orders.values():
+            # With a credit note of 50 and a refund of 20, `invoiced_minor` is -50 and `unpaid_minor` is -30,
+            # so 30 were credited without a refund.
             credited_minor = (
                 0 if self.has_old_layout else max(0, -max(order.unpaid_minor, order.invoiced_minor))
             )

@@ -1,5 +1,8 @@
-"""The prefix of an event's invoice numbers, such as `HC27-` in HC27-0001, and its API operations. A prefix is
-unique among an organizer's events."""
+"""Assigns the prefix of an event's invoice numbers, such as `HC27-` in HC27-0001.
+
+Each event counts its invoices from 1, so only the prefix keeps an organizer's invoice numbers unique. It is
+derived from the event's slug on first use, and the organizer can change it until the first invoice.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +33,7 @@ from veltrix.web.signatures import UnreadBody
 
 _PREFIX_PATTERN: Final = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"
 _SUFFIX_LIMIT: Final = 50
+"""If `GALA-` is taken, `GALA2-` to `GALA49-` are tried."""
 _STEM_MAX_CHARS: Final = limits.INVOICE_PREFIX_MAX_CHARS - len("-49-")
 _ABBREVIATION_CHARS: Final = 4
 
@@ -94,6 +98,7 @@ class InvoicePrefixOperations:
         try:
             prefix = (await body.read()).prefix
         except Problem as problem:
+            # Replace the generic error for a pattern mismatch with one that is specific to prefixes.
             if [fault.code for fault in problem.errors] != ["wrong_form"]:
                 raise
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_form")) from None
@@ -101,30 +106,36 @@ class InvoicePrefixOperations:
         old_prefix = await self.get_or_assign(event)
         if prefix == old_prefix:
             return Prefix(prefix)
-        view = await self._ports.queries.event(event.id)
-        if view is not None and view.counters.last_invoice:
+        stored_event = await self._ports.queries.event(event.id)
+        if stored_event is not None and stored_event.counters.last_invoice:
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_used"))
         if prefix.upper() != old_prefix.upper() and not await self._claim(event, prefix):
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_taken"))
         await self.records.remove(event.organizer, old_prefix.upper())
+        # A change of case alone keeps the record id, which can be claimed only after the removal.
         if prefix.upper() == old_prefix.upper():
             await self._claim(event, prefix)
         return Prefix(prefix)
 
     async def for_new_invoice(self, event: Event) -> str:
-        """Return the prefix for a new invoice, making sure that no number is reused after a restore from
-        backup.
+        """Return the prefix for a new invoice, making sure that no number is reused. Raises `Problem`.
 
-        Each restore starts a new range of invoice numbers. An event that was not marked by the last restore
-        is marked now, because an event lost in the restore may have had the same prefix. Version 10 of the
-        business rules has no ranges, so there the range is appended to the prefix. Raises `Problem`.
+        Restoring a backup can lose invoices that buyers already have, and resets the event's counter. Later
+        invoice numbers therefore include a code for the restore (`invoice_range`), which the business rules
+        add once the event is marked as restored. Even an event created after the restore is marked, because a
+        lost event may have had the same prefix.
         """
         prefix = await self.get_or_assign(event)
         restore = await self._restores.last()
-        view = None if restore is None else await self._ports.queries.event(event.id)
-        if restore is None or view is None or view.counters.restored_ms == restore.restored_ms:
+        stored_event = None if restore is None else await self._ports.queries.event(event.id)
+        if (
+            restore is None
+            or stored_event is None
+            or stored_event.counters.restored_ms == restore.restored_ms
+        ):
             return prefix
-        if not await self._gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
+        # Older versions of the business rules cannot mark an event, so the code goes into the prefix.
+        if not await self._gateway.has_rules(stored_event.partition, Since.RESTORE_PRECAUTIONS):
             return prefix + invoice_range(restore.restored_ms)
         cached_event = await self._event_cache.find(event.id)
         await self._system_commands.submit_one(cached_event, MarkRestored(restore.restored_ms))
@@ -164,8 +175,12 @@ class InvoicePrefixOperations:
 
 
 def default_stem(slug: str, starts_local: str) -> str:
-    """Derive the stem of a prefix from an event's slug: `gala` gives `GALA`. A long one is
-    abbreviated: in 2027 `harbour-conference` gives `HC27`. Occurrences keep their day: `POTTERY-310318`."""
+    """Derive the stem of a prefix from an event's slug.
+
+    - A short slug is kept: `gala` gives `GALA`.
+    - A long slug is abbreviated and gets the year: `harbour-conference` in 2027 gives `HC27`.
+    - A date in the slug is shortened: `pottery-2031-03-18` gives `POTTERY-310318`.
+    """
     name = re.sub("[^A-Z0-9]+", "-", slug.upper()).strip("-") or "R"
     if dated := re.fullmatch(r"(.+)-\d\d(\d\d)-(\d\d)-(\d\d)(?:-.*)?", name):
         day = f"-{''.join(dated.groups()[1:])}"

@@ -1,7 +1,11 @@
 """API operations on the invoices of a registration: issue one, list them, and download them as PDF or XML.
 
-In the handlers, `access` holds the registration named in the path, with the caller's permissions. After a
-ticket transfer a registration concerns several orders, each with its own `Bill` of charges and documents.
+Invoices belong to orders, and a registration usually has one order. But if Ada transfers her ticket to Bob
+and Bob adds a dinner, it has two: Ada's for the ticket and Bob's for the dinner. Each order has a `Bill`,
+with its current charges and its documents (invoices and credit notes). Through their secret links, Ada and
+Bob see only their own bill; the organizer sees both.
+
+In the handlers, `access` holds the registration named in the path, with the caller's permissions.
 """
 
 from __future__ import annotations
@@ -85,7 +89,7 @@ class InvoiceOut(msgspec.Struct):
     kept_until: str
     settled: bool
     lacks_address: bool
-    outdated: bool
+    outdated: bool  # the invoice no longer matches the order, and awaits its correction
     order: str
     practice: bool
     unreadable: bool
@@ -175,15 +179,20 @@ class InvoiceOperations:
     ) -> InvoiceList:
 
         async def submit(billing: RegistrationAccess, command: IssueInvoice) -> None:
-            # Omit an empty `order`, so that the idempotency fingerprint matches releases without that field.
-            content = body if body.order else {"buyer": body.buyer}
-            response = await self._registrations.submit_action(request, "invoices", billing, command, content)
-            if response.status == HTTPStatus.ACCEPTED:  # it is not decided yet
+            """Send the command to the registration that stores the order's invoices (`billing`)."""
+            # A retry is recognized by a hash of its body. Omit an empty `order`, so that the hash is the same
+            # as in releases without that field.
+            fingerprinted_body = body if body.order else {"buyer": body.buyer}
+            response = await self._registrations.submit_action(
+                request, "invoices", billing, command, fingerprinted_body
+            )
+            if response.status == HTTPStatus.ACCEPTED:  # the command is queued, with no result yet
                 raise Problem("unavailable").retry_after(1)
 
         bills = await self._invoices.bills_for(access, request.key)
         bill = _default_bill([bill for bill in bills if body.order in ("", bill.order)])
         await self._invoices.write(access, bill, body.buyer, request.language, submit)
+        # Reload the registration, so that the response includes the new invoice.
         access.registration = await self._queries.registration(access.registration.id) or access.registration
         return await self._list(request, access)
 
@@ -255,22 +264,23 @@ class InvoiceOperations:
         return await load_invoice_brandings(self._brandings, self._images.content, event, documents)
 
     async def _list(self, request: HttpRequest, access: RegistrationAccess) -> InvoiceList:
-        invoices = self._invoices
+        service = self._invoices
         retention_years = self._settings.current.invoice_years
-        bills = await invoices.bills_for(access, request.key)
-        today = invoices.today()
+        bills = await service.bills_for(access, request.key)
+        today = service.today()
         default_bill = _default_bill(bills)
-        items = dict[str, InvoiceOut]()
+        items_by_number = dict[str, InvoiceOut]()
+        # List the default bill last.
         for bill in sorted(bills, key=lambda bill: bill is default_bill):
-            for document in await invoices.documents(bill):
-                items[document.invoice.name] = _invoice_out(bill, document, retention_years, today)
+            for document in await service.documents(bill):
+                items_by_number[document.invoice.name] = _invoice_out(bill, document, retention_years, today)
         own_bill = next((bill for bill in bills if bill.order == access.order), None)
-        details = await invoices.details.offered(access.cached_event.event.organizer)
+        details = await service.details.offered(access.cached_event.event.organizer)
         return InvoiceList(
-            [*items.values()],
-            may_ask=own_bill is not None and await invoices.buyer_may_request(access, own_bill),
+            [*items_by_number.values()],
+            may_ask=own_bill is not None and await service.buyer_may_request(access, own_bill),
             total_minor=0 if default_bill is None else default_bill.total_minor,
-            needs_address=default_bill is not None and await invoices.needs_address(default_bill),
+            needs_address=default_bill is not None and await service.needs_address(default_bill),
             receipts=details is not None and details.receipts,
             order=access.order if default_bill is None else default_bill.order,
             xrechnung=details is not None and details.buyer_form.xrechnung,

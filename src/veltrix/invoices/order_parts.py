@@ -1,8 +1,9 @@
 """Finds the registrations of an order, and the number that each of their tickets has on the invoice.
 
-One invoice can cover many registrations. For example, Ada books three occurrences of a recurring event (a
-"booking"), and then transfers one ticket to Bob. Her order now has four registrations in three trees: each
-occurrence is a root, and Bob's registration is a child. Rebooking to another occurrence also adds a child.
+One invoice can cover many registrations. For example, Ada orders three occurrences of a recurring event
+together (a "booking"), and gets a registration for each. She then transfers one ticket to Bob, which creates
+a fourth. The four form three trees: Ada's registrations are the roots, and Bob's is a child of the one that
+his ticket came from. Rebooking to another occurrence also adds a child.
 
 The trees are read from the main database, because the accounting journal may lag behind it.
 """
@@ -59,16 +60,18 @@ class OrderParts(NamedTuple):
     is_incomplete: bool
     """Whether a registration is still being created, so that some charges are missing."""
     is_payment_requested: bool = False
-    """Whether the booking holds all its dates, and its buyer was asked to pay."""
+    """Whether the booking has reserved all its occurrences, and its buyer was asked to pay."""
 
 
 class _Node(NamedTuple):
-    """A registration in tree number `tree`. `inherited` maps its ticket numbers to those in `parent`."""
+    """A registration's place in the order's trees."""
 
     registration: Registration
     tree: int
+    """The index of the tree's root among the order's roots."""
     parent: Registration | None
     inherited: dict[int, int]
+    """For each ticket that came from `parent`, maps its number here to its number there."""
 
 
 class OrderFinder:
@@ -109,7 +112,9 @@ class OrderFinder:
         )
 
     async def _roots(self, registration: Registration, order: str) -> list[Registration | None]:
-        """Return the registrations of the original purchase, with None for each undecided occurrence."""
+        """Return the registrations of the original purchase, with None for each that is still to be
+        created.
+        """
         root = registration
         for _ in range(limits.ORDER_REGISTRATIONS_MAX):
             parent_id = "" if root.account is UNSET else root.account.origin
@@ -117,16 +122,17 @@ class OrderFinder:
                 break
             root = parent
         booking_id = root.booking or root.from_booking  # a transferred ticket has `from_booking`
+        # The booking's other occurrences belong only to its buyer's order, not to a later holder's.
         if booking_id is UNSET or order_of_purchase(booking_id) != order:
             return [root]
         organizer = (await self._event_cache.find(root.event)).event.organizer
         booking = await self._bookings.get(organizer, booking_id)
-        is_released = booking is not None and booking.value.stage is BookingStage.RELEASED
+        is_abandoned = booking is not None and booking.value.stage is BookingStage.RELEASED
         roots: list[Registration | None] = []
         for occurrence in () if booking is None else booking.value.dates:
             if occurrence.registration == root.id:
                 roots.append(root)
-            elif not occurrence.registration and not occurrence.refusal and not is_released:
+            elif not occurrence.registration and not occurrence.refusal and not is_abandoned:
                 roots.append(None)
             elif occurrence.registration and (
                 other := await self._queries.registration(occurrence.registration)
@@ -147,6 +153,7 @@ class OrderFinder:
             if parent.account is UNSET or parent.account.rebooked is None:
                 continue
             child = await self._queries.registration(parent.account.rebooked.to)
+            # A rebooking is complete only once the new registration points back to the old one.
             if child is None or child.account is UNSET or child.account.origin != parent.id:
                 return False
             tickets = [ticket for ticket in child.seats if ticket.addon is UNSET]
@@ -181,6 +188,8 @@ def _split_billing(
             return separate, []
     requesting = [candidate for candidate in registrations if order_awaiting_invoice(candidate) == order]
     in_order = [candidate for candidate in registrations if order_of(candidate) == order]
+    # Prefer the registration that has the invoice, then the one that has the request for it, then one that
+    # the buyer still holds.
     billing = (invoiced or requesting or in_order or registrations)[0]
     return billing, [other for other in registrations if other is not billing and other not in invoiced]
 
@@ -190,16 +199,19 @@ def _invoice_ticket_numbers(
 ) -> dict[str, dict[int, int]]:
     """Return each ticket's number on the invoice, by registration id and ticket number.
 
-    Ticket numbers are unique only within a registration, so each tree gets an offset, with 0 reserved for the
-    billing registration. An invoice issued before version 9 of the business rules keeps its smaller spacing
-    of offsets. A moved ticket keeps its number, because attendees' names are stored by number.
+    Ticket numbers are unique only within a registration, so each tree gets an offset. With a spacing of
+    1,000, ticket 2 of three occurrences becomes 2, 1002 and 2002. A transferred or rebooked ticket keeps its
+    number, because attendees' names are stored by number.
     """
     invoice = open_invoice(billing, order)
     invoiced_lines = () if invoice is None else other_lines(invoice, billing)
+    # An invoice from before version 9 of the business rules keeps its smaller spacing. Its lines for other
+    # registrations name no event, and have low ticket numbers (`seats`).
     uses_legacy_spacing = any(
         not line.event and line.seats[0] < INVOICE_DATE_OFFSET for line in invoiced_lines
     )
     spacing = LEGACY_INVOICE_DATE_OFFSET if uses_legacy_spacing else INVOICE_DATE_OFFSET
+    # Offset 0 is reserved for the billing registration. Unless that is the first root, all trees move up.
     skips_first_range = billing is not nodes[0].registration
     offsets, numbers = dict[str, int](), dict[str, dict[int, int]]()
     for registration, tree_index, parent, inherited in nodes:

@@ -1,6 +1,10 @@
-"""Renders invoices as PDF/A-3 with the electronic invoice embedded, in a separate process.
+"""Renders invoices as PDF/A-3, an archival format that can embed the invoice's machine-readable XML.
 
-Only data that was frozen when the invoice was issued is used, so it always looks the same.
+The server calls `render_pdfs`, which runs `write_invoices` in a separate process. There the typesetter Typst
+fills in the template, and `_with_metadata` labels the XML as the Factur-X standard requires, so that
+accounting software finds it.
+
+Only data that was frozen when the invoice was issued is used, so the invoice always looks the same.
 """
 
 from __future__ import annotations
@@ -28,9 +32,11 @@ _ATTEMPTS_MAX: Final = 20
 _RARE_CHARACTERS: Final = re.compile("[\u0590-\u1dff\u2190-\U0010ffff]")
 """Characters that Typst's fonts may lack: all but European letters, punctuation and currency signs."""
 _BACKGROUND_LIMITS: Final = replace(PDF_LIMITS, total_s=limits.PDF_IDLE_S, background=True)
+# The PDF object with the XMP metadata. Group 1 is its object number, and group 2 its XML.
 _METADATA: Final = re.compile(
     rb"(\d+) 0 obj\s*<</Length \d+/Type/Metadata/Subtype/XML>>\s*stream\r?\n(.*?)\r?\nendstream", re.DOTALL
 )
+# Group 1 is the byte offset of the cross-reference table, which says where each object starts.
 _STARTXREF: Final = re.compile(rb"startxref\s+(\d+)\s+%%EOF\s*$")
 _TRAILER: Final = re.compile(rb"trailer\s*<<(.*?)>>\s*startxref", re.DOTALL)
 _SCHEMAS: Final = b"<pdfaExtension:schemas><rdf:Bag>"
@@ -52,8 +58,12 @@ class _Embedding(NamedTuple):
     level: str
 
 
-_FACTUR_X: Final = _Embedding("factur-x.xml", "INVOICE", "1.0", "EN 16931")
-_XRECHNUNG: Final = _Embedding("xrechnung.xml", "INVOICE", "3.0", "XRECHNUNG")
+_FACTUR_X: Final = _Embedding(
+    file_name="factur-x.xml", document_type="INVOICE", version="1.0", level="EN 16931"
+)
+_XRECHNUNG: Final = _Embedding(
+    file_name="xrechnung.xml", document_type="INVOICE", version="3.0", level="XRECHNUNG"
+)
 
 
 class InvoiceRenderInput(msgspec.Struct):
@@ -162,8 +172,8 @@ def render_pdf(compiler: Any, source: bytes, branding: dict[str, Any], invoice: 
 def _missing_glyph_replacements(diagnostic: str) -> dict[int, str]:
     """Return a translation table for the characters that Typst has no font for."""
     escaped = "".join(_MISSING_GLYPH_ERROR.findall(diagnostic))
-    texts = _UNICODE_ESCAPE.sub(lambda match: chr(int(match[1], 16)), escaped)
-    return {ord(character): _replacement(character) for character in texts if not character.isascii()}
+    characters = _UNICODE_ESCAPE.sub(lambda match: chr(int(match[1], 16)), escaped)
+    return {ord(character): _replacement(character) for character in characters if not character.isascii()}
 
 
 def _replacement(character: str) -> str:
@@ -174,7 +184,9 @@ def _replacement(character: str) -> str:
 def _with_metadata(pdf: bytes, embedding: _Embedding) -> bytes:
     """Add the metadata that points to the embedded XML invoice, which Typst cannot write.
 
-    This is an incremental PDF update: the new object is appended with its own cross-reference table.
+    Editing the metadata in place would shift the byte offsets of later objects. So this is an incremental PDF
+    update: it appends a new object with the same number, a cross-reference table for that object, and a
+    trailer whose `/Prev` points to the original table.
     """
     metadata_match, startxref, trailer = _METADATA.search(pdf), _STARTXREF.search(pdf), _TRAILER.search(pdf)
     assert metadata_match and startxref and trailer and _SCHEMAS in metadata_match[2], (
@@ -183,6 +195,7 @@ def _with_metadata(pdf: bytes, embedding: _Embedding) -> bytes:
     values = "".join(
         f"<fx:{name}>{value}</fx:{name}>" for name, value in zip(_PROPERTIES, embedding, strict=True)
     )
+    # PDF/A allows custom properties only if the metadata also declares them in an extension schema.
     properties = "".join(
         '<rdf:li rdf:parseType="Resource">'
         f"<pdfaProperty:name>{name}</pdfaProperty:name>"
@@ -203,12 +216,12 @@ def _with_metadata(pdf: bytes, embedding: _Embedding) -> bytes:
     )
     metadata = metadata_match[2].replace(_SCHEMAS, _SCHEMAS + schema.encode(), 1)
     metadata = metadata.replace(b"</rdf:RDF>", description.encode(), 1)
-    head = b"%s 0 obj\n<</Length %d/Type/Metadata/Subtype/XML>>\nstream\n" % (
+    object_header = b"%s 0 obj\n<</Length %d/Type/Metadata/Subtype/XML>>\nstream\n" % (
         metadata_match[1],
         len(metadata),
     )
     original = pdf if pdf.endswith(b"\n") else pdf + b"\n"
-    updated_body = original + head + metadata + b"\nendstream\nendobj\n"
+    updated_body = original + object_header + metadata + b"\nendstream\nendobj\n"
     xref_table = b"xref\n%s 1\n%010d 00000 n\r\n" % (metadata_match[1], len(original))
     new_trailer = b"trailer\n<<%s/Prev %s>>\nstartxref\n%d\n%%%%EOF\n" % (
         trailer[1],

@@ -1,9 +1,12 @@
 """Issues and corrects, in the background, the invoices of orders that span several registrations.
 
-For example, a booking of four course dates is one order with one invoice, but four registrations. Ticket
-transfers and rebookings also create such orders. The business rules see only one event at a time, so this
-module loads the order's `Bill`: all its current charges, and the invoices and credit notes (`documents`)
-issued so far. If they disagree, an `InvoiceCheck` is stored for any process to pick up.
+For example, Ada orders four occurrences of a workshop together (a "booking"). She has four registrations but
+one invoice, which is stored in one of them, the billing registration. The business rules see only one
+occurrence at a time, so they cannot correct the invoice when she cancels another. Instead:
+
+1. `review` loads the order's `Bill`: its current charges, and its invoices and credit notes (`documents`).
+2. If charges and invoice disagree, it stores an `InvoiceCheck` for any server process to pick up.
+3. `_reconcile` submits the command that replaces the invoice.
 
 Reads are preceded by `queries.sync_reads()`, because a replaced database primary could return stale data.
 """
@@ -93,15 +96,15 @@ class InvoiceReconciler:
         self._work.wake()
 
     async def review(self, registration: Registration, order: str) -> None:
-        """Schedule the work that the order's invoice needs, if any.
-
-        The occurrences of a booking change one by one, so its correction is delayed until the changes stop.
-        """
+        """Schedule the work that the order's invoice needs, if any."""
         bill = await self.bills.load(registration, order)
         if not _needs_work(bill):
             return
         now_ms = self._ports.clock.now_ms()
         event = bill.cached_event.event
+        # A booking's registrations change one by one. Each change postpones the check, so that cancelling
+        # three occurrences yields one correction. A move to another occurrence at the same price does not
+        # wait.
         is_debounced = bill.documents and bill.parts.is_booking and not bill.is_only_rebooked()
         due_ms = now_ms + (round(limits.INVOICE_DEBOUNCE_S * 1000) if is_debounced else 0)
         check = InvoiceCheck(order, bill.registration.id, now_ms)
@@ -119,7 +122,10 @@ class InvoiceReconciler:
                 await self._reconcile(InvoiceCheck(order, registration_id, self._ports.clock.now_ms()))
 
     async def correct_now(self, organizer: str) -> None:
-        """Issue all delayed corrections now. Raises `Problem` if the call must be retried."""
+        """Issue all delayed corrections before an accounting export.
+
+        Raises `Problem` if it must be retried.
+        """
         async for record in self._checks.scan(organizer):
             if record.document.due_ms != _NEVER:
                 try:
@@ -135,6 +141,7 @@ class InvoiceReconciler:
     async def _find_registration(self, organizer: str, order: str) -> Registration | None:
         """Return any registration of the order, derived from the order id or else from the journal."""
         queries = self._ports.queries
+        # An order id usually differs only in its prefix from the id of its registration or booking.
         id_suffix = order.removeprefix(ORDER)
         registration = await queries.registration(REGISTRATION + id_suffix)
         registration = registration or await self.bills.finder.first_of_booking(
@@ -148,6 +155,7 @@ class InvoiceReconciler:
 
     async def _review_changed_orders(self) -> None:
         if self._changed_orders:
+            # Let related changes accumulate, so that their order is reviewed once.
             await asyncio.sleep(limits.INVOICE_GATHER_S)
             await self._ports.queries.sync_reads()
         for organizer, order in list(self._changed_orders):
@@ -172,7 +180,7 @@ class InvoiceReconciler:
     async def _reconcile(self, check: InvoiceCheck) -> bool:
         """Issue or correct the invoice, and return whether the work is finished.
 
-        Raises `Problem` if the command is not decided yet.
+        Raises `Problem` if the command's outcome does not arrive in time.
         """
         bill = await self._load(check)
         if bill is None or not _needs_work(bill):
@@ -188,23 +196,27 @@ class InvoiceReconciler:
         elif invoice_request is not UNSET and bill.is_requested_invoice_due():
             command = bill.command(invoice_request.prefix, invoice_request.language, invoice_request.box)
         else:
+            # Nothing can be issued yet, as when a payment is outstanding. Give up only on a first invoice
+            # whose deadline has passed.
             return self._ports.clock.now_ms() >= bill.request_deadline_ms and not bill.documents
         await self._gateway.require_rules(bill.cached_event.partition, Since.BOOKING_INVOICES)
         versions = _versions(bill)
         if _versions(await self._load(check)) != versions:  # changed during the non-atomic read
             return False
-        decided = await self._commands.submit_named(
+        # The command's id derives from the versions, so processes that saw the same state issue one invoice.
+        outcome = await self._commands.submit_named(
             bill.cached_event,
             command,
             "invoice of an order",
             f"{check.order}/{versions}",
             bill.registration.version,
         )
-        if decided is None:
+        if outcome is None:
             raise Problem("overloaded")
-        if decided.decision.refusal is Refusal.VERSION_CONFLICT:
+        if outcome.decision.refusal is Refusal.VERSION_CONFLICT:
             return False
-        # Skip the billing registration's version, which the command itself changes.
+        # Check again if anything changed meanwhile. Skip the billing registration's version, which the
+        # command itself changes.
         return _versions(await self._load(check))[1:] == versions[1:]
 
     async def _load(self, check: InvoiceCheck) -> Bill | None:
@@ -217,6 +229,7 @@ def _may_share_order(registration: Registration) -> bool:
     if registration.booking or registration.from_booking:
         return True
     account = registration.account
+    # `origin` is the registration that this one was transferred or rebooked from.
     return account is not UNSET and bool(
         account.origin or is_rebooked(registration) or transferred_ticket_numbers(registration)
     )
@@ -225,9 +238,9 @@ def _may_share_order(registration: Registration) -> bool:
 def _needs_work(bill: Bill) -> bool:
     """Return whether the invoice must be issued or corrected here.
 
-    The decider itself issues the requested invoice of an order with a single registration.
+    The business rules themselves issue the requested invoice of an order with a single registration.
     """
-    if bill.parts.is_incomplete:
+    if bill.parts.is_incomplete:  # a registration is still being created, so the charges are unknown
         return bool(bill.documents) or bill.has_pending_request
     return bill.is_outdated() or (
         bill.has_pending_request and bool(bill.parts.others) and bill.total_minor > 0

@@ -1,15 +1,12 @@
-"""Converts facts (stored state changes) into journal rows: charges, and entries that move money.
+"""Converts facts (stored changes to a registration or event) into rows of the accounting journal.
 
-Facts written by the current business rules already contain their rows. For versions 1 to 10 of the rules, the
-rows are the difference between the accounts that `derive_account` computes before and after the fact.
+Ordering a €30 ticket yields a `Charge` of €30. Paying for it yields an `Entry`, which moves €30 from one
+bookkeeping account (`Pot`) to another: from `OUTSIDE`, the payer, to the ticket's price.
 
-The conversion keeps its own state in the journal store, under three kinds of keys:
-
-- A registration id: the last derived account.
-- An event id: the event's `_EventSettings`.
-- An order id: the registrations of a booking or transfer, since a free order has no rows to find them by.
-
-In stored fields, `seat` means a ticket and `category` a ticket type.
+Facts written by the current business rules already contain these rows. Most of this file serves facts of the
+older rules (versions 1 to 10), which have only the registration's new state. From that state it derives an
+`Account`, the registration's charges and payments, and compares it with the account after the previous fact.
+If €10 were paid before and €30 are paid now, the row is a payment of €20.
 """
 
 from __future__ import annotations
@@ -85,7 +82,14 @@ def _joins_order(fact: Fact, registration: Registration) -> bool:
 
 
 class _Page:
-    """The stored conversion state for a page of consecutive facts, and the batch built from them."""
+    """The batch that is built from consecutive facts, and the state that is carried between batches.
+
+    The state has three kinds of keys:
+
+    - A registration id: the last derived account.
+    - An event id: the event's `_EventSettings`.
+    - An order id: the order's registrations, since a free order has no rows to find them by.
+    """
 
     def __init__(self, stored: dict[str, bytes]) -> None:
         self.batch = JournalBatch()
@@ -96,6 +100,7 @@ class _Page:
         return self.batch.states.get(state_key, self._stored.get(state_key))
 
     def put(self, state_key: str, state: bytes | None) -> None:
+        """Record a change of state in the batch. None deletes the key."""
         if state != self.get(state_key):
             self.batch.states[state_key] = state
 
@@ -153,23 +158,26 @@ class FactConverter:
     async def _rows(
         self, page: _Page, numbered: NumberedFact, registration: Registration
     ) -> list[Charge | Entry]:
+        """Return the rows that the fact contains or, under the older rules, the rows derived from it."""
         fact = numbered.fact
         settings = page.event_settings(numbered.fact.event)
         charges, entries = fact.charges, fact.entries
-        stored_account = page.get(registration.id)
-        if stored_account is not None or registration.account is UNSET:
-            today = _day_of(numbered, settings)
-            before = _EMPTY_ACCOUNT if stored_account is None else _decode_account(stored_account)
+        last_derived_account = page.get(registration.id)
+        if last_derived_account is not None or registration.account is UNSET:
+            fact_day = _day_of(numbered, settings)
+            before = _EMPTY_ACCOUNT if last_derived_account is None else _decode_account(last_derived_account)
             after = _account_after(registration, before, settings)
             # Charges are also derived for the registration's first fact under the current rules, because
             # those rules open the account at today's VAT rates.
-            charges = charges_between(before, after, today)
+            charges = charges_between(before, after, fact_day)
             if registration.account is UNSET:
-                entries = _derived_entries(fact, before, after, today)
+                entries = _derived_entries(fact, before, after, fact_day)
+            # Once the registration has an account of its own, the derived one is no longer needed.
             page.put(registration.id, _encode_account(after) if registration.account is UNSET else None)
         possible_move = next((entry for entry in entries if entry.kind in _MAY_BE_MOVES), None)
         if possible_move is not None and settings.series:
             is_incoming = possible_move.kind is EntryKind.PAYMENT
+            # It is a move only if a rebooking job caused the fact.
             if await self._rebookings.job_of(numbered, settings.series, is_incoming=is_incoming):
                 entries = tuple(_as_move(entry, _day_of(numbered, settings)) for entry in entries)
         return [*charges, *entries]
@@ -201,15 +209,16 @@ def _day_of(fact: NumberedFact, settings: _EventSettings) -> str:
 
 def _account_after(registration: Registration, before: Account, settings: _EventSettings) -> Account:
     """Return the account after a fact. Each ticket keeps the VAT rates at which it was charged."""
-    if registration.is_test_mode:
+    if registration.is_test_mode:  # no real money is involved
         return _EMPTY_ACCOUNT
     if registration.account is not UNSET:
         return registration.account
-    charged = {(charge.seat, charge.category): charge.rates for charge in before.charges}
+    # The key is (ticket number, ticket type), so a ticket that changes its type gets that type's rates.
+    charged_rates = {(charge.seat, charge.category): charge.rates for charge in before.charges}
 
     def rates(ticket: Ticket) -> Rates:
         return (
-            charged.get((ticket.number, ticket.category))
+            charged_rates.get((ticket.number, ticket.category))
             or settings.rates.get(ticket.category)
             or rates_of(None)
         )
@@ -229,30 +238,31 @@ def _encode_account(account: Account) -> bytes | None:
     return _encode(replace(account, payments=payments, refunds=refunds))
 
 
-def _derived_entries(fact: Fact, before: Account, after: Account, today: str) -> tuple[Entry, ...]:
+def _derived_entries(fact: Fact, before: Account, after: Account, fact_day: str) -> tuple[Entry, ...]:
     """Return the entries between two derived accounts, using the fact to tell why the money moved."""
     earlier_payments = {payment.id for payment in before.payments}
     entries = []
-    for entry in entries_between(before, after, today):
+    for entry in entries_between(before, after, fact_day):
         if entry.from_pot is entry.to_pot is Pot.OUTSIDE:  # a refund was only merged or renamed
             continue
         if fact.kind in _TRANSFERS:
-            entries.append(_as_move(entry, today))
+            entries.append(_as_move(entry, fact_day))
         elif entry.kind is EntryKind.PAYMENT and fact.reason == REFUND_FAILED:
-            entries.append(replace(entry, kind=EntryKind.REFUND_FAILED, day=today))
+            entries.append(replace(entry, kind=EntryKind.REFUND_FAILED, day=fact_day))
         elif entry.kind is EntryKind.PAYMENT and entry.payment in earlier_payments:  # a further instalment
-            entries.append(replace(entry, day=today))
-        elif entry.kind is EntryKind.REVERSAL and fact.reason in (None, REFUND):  # rules versions 1 to 6
+            entries.append(replace(entry, day=fact_day))
+        elif entry.kind is EntryKind.REVERSAL and fact.reason in (None, REFUND):
+            # Under rules 1 to 6, a refund looks like the reversal of a mistaken payment.
             entries.append(replace(entry, kind=EntryKind.REFUND))
         else:
             entries.append(entry)
     return tuple(entries)
 
 
-def _as_move(entry: Entry, today: str) -> Entry:
+def _as_move(entry: Entry, fact_day: str) -> Entry:
     """Turn an incoming or outgoing payment into a move of money between two registrations."""
     if entry.from_pot is Pot.OUTSIDE:
-        return replace(entry, kind=EntryKind.MOVE, from_pot=Pot.TRANSIT, day=today)
+        return replace(entry, kind=EntryKind.MOVE, from_pot=Pot.TRANSIT, day=fact_day)
     if entry.to_pot is Pot.OUTSIDE:
-        return replace(entry, kind=EntryKind.MOVE, to_pot=Pot.TRANSIT, day=today)
+        return replace(entry, kind=EntryKind.MOVE, to_pot=Pot.TRANSIT, day=fact_day)
     return entry

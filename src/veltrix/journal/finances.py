@@ -1,8 +1,11 @@
 """API operations on an organizer's finances: totals, payments and refunds, and provider transactions.
 
-The figures come from the journal, which records all charges and movements of money. A `JournalRow` wraps
-either a charge or a movement (`Entry`) in its field `row`. A month is "closed" once its accounting export
-exists; rows that are recorded later count in a later month.
+The figures come from the accounting journal. Each `JournalRow` wraps, as its `row`, either a charge or a
+movement of money (`Entry`). "Cash" rows are the movements that appear on a bank's or provider's statement.
+Fees and payouts come from a second source, the payment provider's own transactions (`ProviderRow`).
+
+A month is "closed" once its accounting export exists. If a payment of 30 March is recorded after March was
+closed, April's export includes it. The totals show such amounts for both months, to explain the difference.
 """
 
 from __future__ import annotations
@@ -159,53 +162,64 @@ class FinanceOperations:
         by_currency = defaultdict[str, dict[str, Totals]](dict)
         for (event, currency), totals in (await self._journal.totals(selection)).items():
             by_currency[currency][event] = totals
-        items = {
+        currency_totals = {
             currency: await self._total(currency, by_event, request.language)
             for currency, by_event in sorted(by_currency.items())
         }
         if selection.month:
-            await self._add_late_rows(selection, items)
-            await self._add_provider_rows(selection, items)
-        return JournalTotalList(list(items.values()))
+            await self._add_late_rows(selection, currency_totals)
+            await self._add_provider_rows(selection, currency_totals)
+        return JournalTotalList(list(currency_totals.values()))
 
     async def _add_late_rows(self, selection: MonthFilter, totals: dict[str, JournalTotal]) -> None:
         """Add the amounts that count in a later month because their own month was already closed."""
-        closed = await self._closings.load(selection.organizer)
+        closed_months = await self._closings.load(selection.organizer)
         month = selection.month
-        async for row, amount_minor in self._late_cash_rows(selection, month, next_month(month)):
-            if closed.month_of_fact(row.row.day, row.partition, row.seq) != month:
-                totals[row.currency].booked_later_minor += amount_minor
-        async for row, amount_minor in self._late_cash_rows(selection, first_month="", end_month=month):
-            if closed.month_of_fact(row.row.day, row.partition, row.seq) == month:
-                totals[row.currency].from_closed_months_minor += amount_minor
+        async for journal_row, amount_minor in self._late_cash_rows(selection, month, next_month(month)):
+            if (
+                closed_months.month_of_fact(journal_row.row.day, journal_row.partition, journal_row.seq)
+                != month
+            ):
+                totals[journal_row.currency].booked_later_minor += amount_minor
+        async for journal_row, amount_minor in self._late_cash_rows(
+            selection, first_month="", end_month=month
+        ):
+            if (
+                closed_months.month_of_fact(journal_row.row.day, journal_row.partition, journal_row.seq)
+                == month
+            ):
+                totals[journal_row.currency].from_closed_months_minor += amount_minor
 
     async def _late_cash_rows(
         self, selection: MonthFilter, first_month: str, end_month: str
     ) -> AsyncIterator[tuple[JournalRow, int]]:
-        """Yield the payment and refund rows, with signed amounts, that may have missed their month's closing.
+        """Yield the cash rows, with signed amounts, that may have missed their month's closing.
 
-        These rows are dated from `first_month` to before `end_month`, but were recorded no earlier than one
-        day before `end_month` began.
+        They are dated from `first_month` ("" for no limit) to before `end_month`.
         """
+        # A month is closed only after it ends, so skip rows recorded earlier. One day allows for time zones.
         since_ms = round(datetime.fromisoformat(f"{end_month}-01T00:00Z").timestamp() * 1000) - limits.DAY_MS
         row_filter = RowFilter(selection.organizer, "", selection.events, first_month, end_month)
-        async for row in self._journal.scan(row_filter, RowPosition(since_ms, partition=0, seq=0, index=0)):
-            if isinstance(row.row, Entry) and row.row.kind in CASH_SIGNS:
-                yield row, CASH_SIGNS[row.row.kind] * row.row.amount_minor
+        async for journal_row in self._journal.scan(
+            row_filter, RowPosition(since_ms, partition=0, seq=0, index=0)
+        ):
+            if isinstance(journal_row.row, Entry) and journal_row.row.kind in CASH_SIGNS:
+                yield journal_row, CASH_SIGNS[journal_row.row.kind] * journal_row.row.amount_minor
 
     async def _add_provider_rows(self, selection: MonthFilter, totals: dict[str, JournalTotal]) -> None:
+        """Add the month's provider fees and payouts, ignoring other business on the same provider account."""
         async for record in self._provider_rows.scan(selection.organizer, about=selection.month):
-            row = record.value
+            provider_row = record.value
             currency = record.value.movement.currency
-            if row.is_ours and (not selection.events or row.event in selection.events):
+            if provider_row.is_ours and (not selection.events or provider_row.event in selection.events):
                 total = totals.setdefault(
                     currency,
                     JournalTotal(
                         currency, received_minor=0, returned_minor=0, due_minor=0, refund_minor=0, events=[]
                     ),
                 )
-                total.provider_fee_minor = (total.provider_fee_minor or 0) + row.fee_minor
-                total.payout_minor = (total.payout_minor or 0) + row.payout_minor
+                total.provider_fee_minor = (total.provider_fee_minor or 0) + provider_row.fee_minor
+                total.payout_minor = (total.payout_minor or 0) + provider_row.payout_minor
 
     @Operation(
         "GET",
@@ -258,15 +272,16 @@ class FinanceOperations:
         """Return a page of payments and refunds, and the position of its last row if more follow."""
         transactions: dict[tuple[EntryKind, str, str], _CashTransaction] = {}
         while rows := await self._journal.cash_rows(selection, before, limits.JOURNAL_PAGE_ROWS):
-            for row in rows:
-                entry = row.row
+            for journal_row in rows:
+                entry = journal_row.row
                 assert isinstance(entry, Entry), "only entries move money"
+                # A payment for three tickets has three entries, which are listed as one transaction.
                 identity = entry.kind, entry.refund or entry.payment, entry.day
                 if identity not in transactions and len(transactions) == limit:
                     return list(transactions.values()), before
-                transaction = transactions.setdefault(identity, _CashTransaction(row, entry))
+                transaction = transactions.setdefault(identity, _CashTransaction(journal_row, entry))
                 transaction.amount_minor += CASH_SIGNS[entry.kind] * entry.amount_minor
-                before = row.cash_position
+                before = journal_row.cash_position
         return list(transactions.values()), None
 
     async def _payment(self, key: ApiKey, transaction: _CashTransaction, language: str) -> JournalPayment:
@@ -284,30 +299,36 @@ class FinanceOperations:
         )
 
     async def _payer_name(self, key: ApiKey, transaction: _CashTransaction) -> str | None:
+        """Return the payer's name. After a ticket transfer, the payer may be a previous holder."""
         registration = await self._queries.registration(transaction.row.registration)
-        payer = transaction.entry.payer
+        payer_order_id = transaction.entry.payer
         if registration is None:
             return None
-        if payer == order_of(registration):
+        if payer_order_id == order_of(registration):
             person = (await decrypt_registrations(self._vault, [registration]))[0].person
         else:
-            buyers = await previous_holders(self._queries, self._vault, key, registration, [payer])
-            person = buyers.get(payer)
+            buyers = await previous_holders(self._queries, self._vault, key, registration, [payer_order_id])
+            person = buyers.get(payer_order_id)
         return None if person is None else person.name
 
     async def _total(self, currency: str, by_event: dict[str, Totals], language: str) -> JournalTotal:
-        """Sum the totals of one currency. Nothing is due for a cancelled event, even before settlement."""
-        amounts = []
+        """Sum the totals of one currency.
+
+        Nothing is due for a cancelled event, even if its unpaid charges have not been removed yet.
+        """
+        open_amounts = []
         for event_id, totals in by_event.items():
             if (totals.due_minor or totals.refund_minor) and (event := await self._event(event_id)):
                 due_minor = 0 if event.status is EventStatus.CANCELLED else totals.due_minor
                 if due_minor or totals.refund_minor:
-                    amounts.append(
+                    open_amounts.append(
                         OpenAmounts(OtherEvent.of(event, language), due_minor, totals.refund_minor)
                     )
-        amounts.sort(key=attrgetter("refund_minor", "due_minor", "event.id"), reverse=True)
-        total = Totals().plus(*by_event.values())._replace(due_minor=sum(item.due_minor for item in amounts))
-        return JournalTotal(currency, **total._asdict(), events=amounts[: limits.OPEN_AMOUNTS_LISTED])
+        open_amounts.sort(key=attrgetter("refund_minor", "due_minor", "event.id"), reverse=True)
+        total = (
+            Totals().plus(*by_event.values())._replace(due_minor=sum(item.due_minor for item in open_amounts))
+        )
+        return JournalTotal(currency, **total._asdict(), events=open_amounts[: limits.OPEN_AMOUNTS_LISTED])
 
     async def _event(self, event_id: str) -> Event | None:
         """Return the event, or None if it was deleted."""

@@ -1,11 +1,13 @@
 """Writes and reads the journal, the append-only record of all charges and movements of money.
 
-The journal is derived from facts: the state changes that the ledger (the main database) stores with
-consecutive numbers (`seq`) in each partition. A stored cursor per partition marks the last fact converted.
+The main database (the "ledger") stores each change, such as a payment, as a "fact". Facts are numbered
+(`seq`) within each partition. The journal follows behind: if a partition's cursor is at 40 and the ledger at
+43, facts 41 to 43 are converted into journal rows, and the cursor moves to 43. `run` does this in the
+background, and `catch_up` on demand.
 
-Each partition has one writer, the process that last moved its cursor. Other processes take over only if facts
-are waiting and the cursor does not move. The cursor is updated by compare-and-swap in the same transaction as
-the rows. This fences off a replaced writer, and processes of release 0.8.0, which always try to write.
+Every server process runs this code. To avoid duplicate work, only the process that last moved a cursor keeps
+writing; another takes over if facts are waiting and the cursor stalls. Two simultaneous writers are harmless,
+because the cursor is updated by compare-and-swap in the same transaction as the rows.
 """
 
 from __future__ import annotations
@@ -38,6 +40,7 @@ from veltrix.ports.system import Clock
 _log = get_logger("registration")
 
 Throttle = Callable[[], Awaitable[None]]
+"""Awaited between pages of work, to leave time for requests."""
 
 
 class ChargeObserver(Protocol):
@@ -56,9 +59,10 @@ class ChargeObserver(Protocol):
 
 
 class _FactBuffer:
-    """Buffers a partition's published facts that concern the journal.
+    """A partition's recently published facts, kept in memory to save reading them from the ledger.
 
-    The buffer covers the range from `after_seq` (exclusive) to the fact `last` (inclusive).
+    Only facts that concern the journal are kept. If `after_seq` is 40, `last` is fact 43 and `facts` holds
+    only 42, then 41 and 43 are known to be irrelevant.
     """
 
     __slots__ = ("after_seq", "facts", "last")
@@ -90,6 +94,7 @@ class _WriterState:
         self.stalled_since_s: float | None = None
 
     def observe(self, stored_seq: int) -> None:
+        """Note the stored cursor. If it has advanced without this process, another process is the writer."""
         if self.stored_seq is not None and stored_seq > self.stored_seq:
             self.is_writer, self.stalled_since_s = False, None
         self.stored_seq = stored_seq
@@ -127,7 +132,7 @@ class Journal:
         self._current_due_since_s: float | None = None
         """Since when the partition that the background task is processing has been due."""
         self._verified: set[int] = set()
-        """The partitions whose cursor is known to point into this ledger."""
+        """The partitions whose cursor points to a fact that the ledger has. A restore can remove facts."""
         self._wake = asyncio.Event()
         self._write_lock = asyncio.Lock()
         self._writer_states = [_WriterState() for _ in range(partitions)]
@@ -140,9 +145,7 @@ class Journal:
         return now_s - min([current_due_since_s, *self._due_since_s.values()])
 
     async def catch_up(self) -> dict[int, int]:
-        """Wait until the journal includes all current facts, and return each partition's last sequence
-        number.
-        """
+        """Wait until the journal includes all current facts, and return each partition's last `seq`."""
         cursors = await self._store.cursors()
         last_seqs = dict(enumerate(await asyncio.gather(*map(self._last_seq, range(len(self._buffers))))))
         behind = [
@@ -196,6 +199,8 @@ class Journal:
 
         The caller must check that the registrations exist and belong to the right organizer.
         """
+        # A simple order shares its id with its registration, apart from the prefix. For other orders,
+        # `FactConverter` stores a space-separated list of registration ids.
         ids = [REGISTRATION + order.removeprefix(ORDER)]
         for partition in range(len(self._buffers)):
             ids += (await self._store.states(partition, [order])).get(order, b"").decode().split()
@@ -205,6 +210,7 @@ class Journal:
         """Remember a published fact, so that it need not be read from the ledger."""
         buffer = self._buffers[fact.partition]
         if buffer.last is None or fact.seq != buffer.last.seq + 1:
+            # The buffer must have no gaps, so start it again. Missed facts are read from the ledger.
             buffer.after_seq = fact.seq - 1
             buffer.facts.clear()
             self._schedule(fact.partition)
@@ -215,6 +221,7 @@ class Journal:
                 buffer.drop_until(buffer.facts[0].seq)
             self._schedule(fact.partition)
         elif not fact.seq % limits.JOURNAL_SKIPPED_FACTS_MAX:
+            # Occasionally move the cursor past irrelevant facts too, so that a restart has few to reread.
             self._schedule(fact.partition)
 
     def reset_partition(self, partition: int) -> None:
@@ -245,6 +252,7 @@ class Journal:
     async def _process_due_partitions(self, throttle: Throttle) -> None:
         for partition in sorted(self._due_since_s):
             waited_s = self._clock.monotonic_s() - self._due_since_s[partition]
+            # Give the writing process time to store the facts before checking on it.
             if not self._writer_states[partition].is_writer and waited_s < limits.JOURNAL_STANDBY_S:
                 self._wake.set()
                 continue
@@ -267,6 +275,7 @@ class Journal:
 
     def _is_complete(self, partition: int, stored_seq: int, last_seq: int) -> bool:
         """Whether the store has all rows up to `last_seq`, as far as is known without reading facts."""
+        # A cursor beyond the ledger's end suggests a restored backup, so it must be verified again.
         if partition not in self._verified or stored_seq > last_seq:
             self._verified.discard(partition)
             return False
@@ -284,6 +293,7 @@ class Journal:
                 cursor = await self._verified_cursor(partition)
                 writer_state.observe(cursor.seq)
                 self._buffers[partition].drop_until(cursor.seq)
+                # If only irrelevant facts remain, a lagging cursor is no reason to take over.
                 if cursor.seq >= last_seq or (
                     not writer_state.is_writer and self._is_complete(partition, cursor.seq, last_seq)
                 ):
@@ -300,9 +310,7 @@ class Journal:
             await throttle()
 
     async def _verified_cursor(self, partition: int) -> Cursor:
-        """Return the cursor, first resetting the partition if the ledger was restored from an older
-        backup.
-        """
+        """Return the cursor, first resetting the partition if the ledger was restored from a backup."""
         while True:
             cursor = (await self._store.cursors()).get(partition, Cursor())
             if partition in self._verified or await is_in_ledger(self._queries, partition, cursor):
@@ -337,11 +345,11 @@ class Journal:
         for numbered in facts:
             if numbered.fact.kind is FactKind.EVENT_CANCELLED:
                 await self._observer.event_cancelled(numbered.fact.organizer, numbered.fact.event)
-        orders = defaultdict[str, dict[str, None]](dict)
-        for row in rows:
-            if isinstance(row.row, Charge):
-                orders[row.organizer][row.row.order] = None
-        for organizer, changed in orders.items():
+        orders_by_organizer = defaultdict[str, dict[str, None]](dict)
+        for journal_row in rows:
+            if isinstance(journal_row.row, Charge):
+                orders_by_organizer[journal_row.organizer][journal_row.row.order] = None
+        for organizer, changed in orders_by_organizer.items():
             await self._observer.charges_changed(organizer, list(changed))
 
 
@@ -367,6 +375,7 @@ async def is_in_ledger(queries: Queries, partition: int, cursor: Cursor) -> bool
 
 
 def cursor_at(fact: NumberedFact) -> Cursor:
+    """Return a cursor that identifies the fact by more than its `seq`, which is reused after a restore."""
     return Cursor(fact.seq, f"{fact.offset}/{fact.log_time_ms}/{fact.command}")
 
 

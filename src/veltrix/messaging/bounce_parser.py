@@ -1,4 +1,8 @@
-"""Parses delivery reports (RFC 3464), failure notices in any other format, and spam complaints (RFC 5965).
+"""Parses a mail that came back, to learn which of our mails ("notices") it concerns and what happened.
+
+Standard delivery reports (RFC 3464) and spam complaints (RFC 5965) have a machine-readable part. Other
+bounces are classified by their wording. A hard bounce means that the mailbox does not exist; any other
+failure or delay is soft. The caller stops mailing an address after a hard bounce, so doubtful cases are soft.
 
 Reports are untrusted input. Only the outer MIME parts are split, and the standard library reads their
 headers. Every size is limited (`domain/limits.py`).
@@ -29,12 +33,14 @@ _REPEATED_HEADERS_MAX: Final = 4
 _STATUS_TYPES: Final = frozenset({"message/delivery-status", "message/global-delivery-status"})
 _FEEDBACK: Final = "message/feedback-report"
 _TOKEN: Final = re.compile(r"[+=-](b1[a-z2-7]{42})@", re.IGNORECASE)
-"""Veltrix's envelope sender has a token that names the notice."""
+"""The signed token in our envelope sender's address, which identifies the sent mail."""
 _NOTICE_ID: Final = re.compile(r"\bntc_[0-9a-f]{32}\b")
+# A header line that shows where the quotation of the original mail begins.
 _QUOTED_MAIL: Final = re.compile(
     rf"^[> \t]{{0,8}}(?:received|return-path|dkim-signature|mime-version|{NOTICE_HEADER}):",
     re.IGNORECASE | re.MULTILINE,
 )
+# A permanent SMTP error, such as "550 5.1.1".
 _REFUSAL: Final = re.compile(r"\b5\d\d[ -]5\.[0-7]\.\d")
 _REPLY_SUBJECT: Final = re.compile(r"re:|aw:|auto|out of|read:|delivered:", re.IGNORECASE)
 _DELAY_SUBJECT: Final = re.compile(r"[^:]*(?:delay|warning)", re.IGNORECASE)
@@ -54,10 +60,10 @@ class ReportFault(StrEnum):
     EMPTY = "empty"
     TOO_LARGE = "too_large"
     NO_REPORT = "no_report"
-    BROKEN = "broken"
+    BROKEN = "broken"  # a multipart report without a valid MIME boundary
     NO_STATUS = "no_status"
-    TOO_MANY = "too_many"
-    NO_NOTICE = "no_notice"
+    TOO_MANY = "too_many"  # too many recipients
+    NO_NOTICE = "no_notice"  # nothing identifies one of our mails
 
 
 class UnusableReport(Exception):
@@ -143,13 +149,14 @@ def _standard_report(parts: list[_Part]) -> BounceReport | None:
     for part in parts:
         blocks = _field_groups(part) if part.content_type in (_FEEDBACK, *_STATUS_TYPES) else []
         if part.content_type == _FEEDBACK:
-            kind = _header(blocks[0], "feedback-type").lower() if blocks else ""
-            return BounceReport(Said.DELIVERED if kind in _NON_COMPLAINT_TYPES else Said.COMPLAINT)
+            feedback_type = _header(blocks[0], "feedback-type").lower() if blocks else ""
+            return BounceReport(Said.DELIVERED if feedback_type in _NON_COMPLAINT_TYPES else Said.COMPLAINT)
         if reports := [_recipient_report(block) for block in blocks if _header(block, "action")]:
-            mildest = min(
+            # Prefer a soft bounce, then a delivery, and a hard bounce last.
+            representative = min(
                 reports, key=lambda report: (report.kind is Said.HARD, report.kind is not Said.SOFT)
             )
-            return replace(mildest, has_failed=all(report.has_failed for report in reports))
+            return replace(representative, has_failed=all(report.has_failed for report in reports))
     return None
 
 
@@ -189,8 +196,7 @@ def _plain_report(head: bytes, subject: str, parts: list[_Part]) -> BounceReport
     if _SUCCESS_TEXT.search(text):
         return BounceReport(Said.DELIVERED)
     report = _failure(text)
-    # Count free text as a hard bounce only if it has a status code or quotes the reply to SMTP's RCPT
-    # command.
+    # Free text is a hard bounce only with a status code, or with the reply to SMTP's RCPT command.
     return report if report.status or "RCPT" in text else replace(report, kind=Said.SOFT)
 
 
@@ -201,7 +207,7 @@ def _failure(refusal: str) -> BounceReport:
 
 
 def _field_groups(part: _Part) -> list[Message]:
-    """The groups of fields of a machine-readable part."""
+    """Split a machine-readable part into its blocks: one about the message, then one per recipient."""
     groups = [group for group in re.split(rb"\n[ \t]*\n", _decode(part)) if group.strip()]
     if len(groups) > limits.REPORT_RECIPIENTS_MAX + 1:
         raise UnusableReport(ReportFault.TOO_MANY)

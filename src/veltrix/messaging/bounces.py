@@ -1,5 +1,12 @@
-"""Processes bounce reports and spam complaints: finds the notice (the stored record of a mail) that a report
-refers to, marks it as refused, and suppresses its address after a hard bounce or a complaint."""
+"""Acts on bounce reports and spam complaints.
+
+For example, a ticket mail to ada@example.org comes back with "5.1.1 no such user". The report quotes the
+mail's id, which leads to our record of the mail (`Notice`) and of the attempts to send it (`Delivery`). The
+mail is marked as failed, and Ada's address is suppressed: the organizer sends nothing more to it.
+
+A `Notice` has no readable address, so the address is recovered from the registration's encrypted personal
+data. The suppression list stores only its hash.
+"""
 
 from __future__ import annotations
 
@@ -49,6 +56,7 @@ _EXAMPLE: Final = (
 )
 _SUPPRESSION_REASONS: Final = {Said.HARD: Reason.BOUNCE, Said.COMPLAINT: Reason.COMPLAINT}
 _REFERENCES_MAX: Final = 4
+"""How many of the mail ids or tokens that a report quotes are looked up."""
 REPORT_FAULT_CODES: Final = {
     ReportFault.EMPTY: "report_empty",
     ReportFault.TOO_LARGE: "report_too_large",
@@ -119,8 +127,10 @@ class BounceHandler:
         report = parse_bounce_report(await request.body(limits.REPORT_MAX_BYTES))
         delivery = await self._find_delivery(report, organizer)
         notice = delivery.notice
-        address = await self._address_hash(notice) if report.kind in _SUPPRESSION_REASONS else None
-        suppressed = address is not None and bool(await self.store.suppressed([(notice.organizer, address)]))
+        address_hash = await self._address_hash(notice) if report.kind in _SUPPRESSION_REASONS else None
+        suppressed = address_hash is not None and bool(
+            await self.store.suppressed([(notice.organizer, address_hash)])
+        )
         return Taken(notice.id, report.kind, report.status, suppressed)
 
     async def process(self, raw: bytes, organizer: str | None = None) -> Taken:
@@ -148,10 +158,9 @@ class BounceHandler:
         return Taken(notice.id, report.kind, report.status, suppressed)
 
     def _action_after_failure(self, report: BounceReport, delivery: Delivery) -> AdminAction:
-        """Return the task that tells the notification service to drop the mail, or to retry after a sending
-        limit.
+        """Return a task for the notification service: drop the mail, or resend it if it hit a sending limit.
 
-        The account's other mails are not paused, because any recipient could forge such a report.
+        The mail account's other mails are not paused, because any recipient could forge such a report.
         """
         notice = delivery.notice
         kind = AdminActionKind.DROP
@@ -177,37 +186,49 @@ class BounceHandler:
         )
         notice_filter = NoticeFilter(organizer=organizer, ids=tuple(ids))
         for delivery in await self.deliveries.search(notice_filter, None, _REFERENCES_MAX) if ids else ():
-            if not delivery.notice.to_endpoint:
+            if not delivery.notice.to_endpoint:  # webhooks are notices too, but cannot bounce
                 return delivery
         raise Problem("unknown_notice")
 
     async def _suppress(self, notice: Notice, reason: Reason, status: str) -> bool:
-        """Suppress the address that the notice was sent to. Addresses in the report are ignored: anybody who
-        got a mail could send a report that names somebody else."""
-        address = await self._address_hash(notice)
-        if address is None:
+        """Suppress the address that the notice was sent to, and return whether it was found.
+
+        Addresses in the report are ignored, because any recipient could send a report that names somebody
+        else.
+        """
+        address_hash = await self._address_hash(notice)
+        if address_hash is None:
             return False
         now_ms = self.clock.now_ms()
         await self.store.suppress(
-            [Suppression(notice.organizer, address, EVERY_CATEGORY, reason, now_ms, f"{status} {notice.id}")]
+            [
+                Suppression(
+                    notice.organizer, address_hash, EVERY_CATEGORY, reason, now_ms, f"{status} {notice.id}"
+                )
+            ]
         )
         return True
 
     async def _address_hash(self, notice: Notice) -> str | None:
         """Return the hash of the address that the notice was sent to.
 
-        Return None for a mail to a member, or if the person was erased or the registration transferred since.
+        Return None for a mail to the organizer's team, or if the person was erased or the registration
+        transferred since.
         """
         if notice.kind in (NoticeKind.SIGN_IN, NoticeKind.INVITATION):
             return None
         if notice.is_direct:
+            # A direct mail was queued as a task with the number `notice.seq`, which holds the address hash.
             actions = await self.store.actions(after_seq=notice.seq - 1, limit=1)
             return next(
-                (address for action in actions if action.payload for address in action.addresses), None
+                (address_hash for action in actions if action.payload for address_hash in action.addresses),
+                None,
             )
         registration = await self.queries.registration(notice.registration)
         if registration is None:
             return None
+        # The contact and each attendee have their own encrypted data (`box`). The key id shows who got the
+        # mail.
         payloads = [
             registration.box,
             *(ticket.box for ticket in registration.seats if ticket.box is not None),

@@ -1,8 +1,10 @@
-"""GET /v1/changes: lists everything that changed for an organizer, merged by time.
+"""GET /v1/changes: lets an organizer's software poll for the changes that webhooks would report.
 
-The list has several sources. Each partition of the log contributes its facts (committed state changes, such
-as a confirmed registration) and the further changes derived from each fact. The `RecordChangeLog` contributes
-changes that are stored outside the log, such as disputes.
+A page merges several sources by time:
+
+- Each partition of the log has numbered facts, such as "registration confirmed". A fact is listed as one
+  change, followed by any changes derived from it, such as a refund or an invoice.
+- The `RecordChangeLog` has the changes that are stored outside the log, such as disputes.
 
 Each source is append-only, and the cursor holds a position for each source. So a change that is committed
 late is never skipped, whatever its timestamp.
@@ -40,13 +42,15 @@ from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import Query
 
 _CHECKSUM_INDEX, _RECORD_LOG_INDEX, _FIRST_PARTITION_INDEX = range(3)
-"""Indexes into a cursor's list of numbers: a checksum of the organizer and the last restore, the position
-in the `RecordChangeLog`, and then one position per partition.
+"""Indexes into a cursor's list of numbers: a checksum of the organizer and the last restore from backup, the
+position in the `RecordChangeLog`, and then one position per partition.
+
+The list reuses `FeedPosition`, so `cursor.last_seq(index)` reads any of these numbers.
 """
 _POSITIONS_PER_FACT: Final = 1024
-"""The number of cursor positions reserved for each fact.
+"""The number of cursor positions reserved for each fact, since a page can end among its derived changes.
 
-A page can end between a fact and the changes derived from it, so each change needs its own position.
+Fact 1 has position 1, and its derived changes 2, 3 and so on. Fact 2 has position 1025.
 """
 
 
@@ -131,6 +135,7 @@ class ChangeListOperations:
                 for partition_and_seq in enumerate(last_seqs)
             ),
         ]
+        # Merge the sources: hold the next entry of each, and repeatedly take the oldest.
         source_by_next_entry = {entry: source for source in sources if (entry := await anext(source, None))}
         changes = list[ChangeEvent]()
         while source_by_next_entry and len(changes) < limit:
@@ -140,26 +145,26 @@ class ChangeListOperations:
             source = source_by_next_entry.pop(oldest)
             if entry := await anext(source, None):
                 source_by_next_entry[entry] = source
-        items = [
+        visible_changes = [
             change
             for change in changes
             if request.organizer_key.can_access_event(change.data.event or change.subject)
         ]
         resume_cursor = encode_feed_cursor(cursor)
-        registrations = await self._registrations(items) if "expand" in query else UNSET
+        registrations = await self._registrations(visible_changes) if "expand" in query else UNSET
         return ChangePage(
-            items, resume_cursor if source_by_next_entry else None, resume_cursor, registrations
+            visible_changes, resume_cursor if source_by_next_entry else None, resume_cursor, registrations
         )
 
     async def _published_seq(self, partition: int, *, strong: bool) -> int:
-        """Return the sequence number of the last published fact, which no failover undoes.
+        """Return the number of the last published fact (`relayed_seq`), which no database failover undoes.
 
-        A strong read waits until all committed facts are published.
+        A strong read first waits until the facts that were committed before the call are published.
         """
-        first_head = head = await self._queries.head(partition)
+        initial_head = head = await self._queries.head(partition)
         try:
             async with asyncio.timeout(limits.WAIT_DEFAULT_S):
-                while strong and first_head and head and head.relayed_seq < first_head.next_seq - 1:
+                while strong and initial_head and head and head.relayed_seq < initial_head.next_seq - 1:
                     await asyncio.sleep(limits.CHANGES_POLL_S)
                     head = await self._queries.head(partition)
         except TimeoutError:
@@ -220,25 +225,28 @@ class ChangeListOperations:
 
         The read size doubles, so that a partition's cost is proportional to its share of the page.
         """
-        source = _FIRST_PARTITION_INDEX + partition
+        source_index = _FIRST_PARTITION_INDEX + partition
         base_url = self._links.base_url
-        seq = cursor.last_seq(source) // _POSITIONS_PER_FACT
-        size = 2
-        while seq < last_seq and (facts := await self._queries.facts_of(organizer, partition, seq, size)):
+        after_seq = cursor.last_seq(source_index) // _POSITIONS_PER_FACT
+        read_size = 2
+        while after_seq < last_seq and (
+            facts := await self._queries.facts_of(organizer, partition, after_seq, read_size)
+        ):
             for numbered_fact in facts:
                 if numbered_fact.seq > last_seq or not is_public(numbered_fact.fact):
                     continue
+                # Index 0 is the fact itself, and the others are its derived changes.
                 for index in range(len(changes_of(numbered_fact)) + 1):
                     position = (numbered_fact.seq - 1) * _POSITIONS_PER_FACT + index + 1
-                    if position > cursor.last_seq(source):
+                    if position > cursor.last_seq(source_index):
                         body = (
                             encode_fact_change(numbered_fact, index, base_url)
                             if index
                             else encode_public_fact(numbered_fact, base_url)
                         )
-                        yield _Entry(numbered_fact.log_time_ms, source, position, body)
-            seq = facts[-1].seq
-            size = min(2 * size, limit)
+                        yield _Entry(numbered_fact.log_time_ms, source_index, position, body)
+            after_seq = facts[-1].seq
+            read_size = min(2 * read_size, limit)
 
     async def _registrations(self, changes: Sequence[ChangeEvent]) -> list[RegistrationOut]:
         """Return the registrations that these changes refer to, except for deleted ones."""

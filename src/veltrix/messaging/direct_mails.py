@@ -1,8 +1,12 @@
-"""Sends direct mails, such as invitations.
+"""Sends direct mails: those that a feature requests explicitly, such as an invitation.
 
-Most mails are rendered by the notification service in reaction to a committed state change. A direct mail is
-instead requested by a feature, rendered here, encrypted, and stored as an admin action (a queued task for the
-notification service), which then delivers it.
+Other mails are rendered by the notification service when a registration or event changes. A direct mail is
+prepared here, and the service only delivers it:
+
+1. The caller describes the content as a `DirectMail`.
+2. `_render` turns that into a `Letter`, with subject and body.
+3. `_encode` turns the letter into a MIME message, a `Mail`.
+4. `_action` encrypts the message into an `AdminAction`, a task in the notification service's queue.
 """
 
 from __future__ import annotations
@@ -76,7 +80,7 @@ class DirectMailer:
         `requested_by` is an e-mail address. Erasing the personal data of that person or of the recipient
         deletes the mail.
 
-        Return the admin action's number, which `status` accepts, or None if the address is invalid.
+        Return the task's number, which `status` accepts, or None if the address is invalid.
         """
         if mailable_email(email) is None:
             return None
@@ -106,8 +110,7 @@ class DirectMailer:
     async def prepare(
         self, organizer: str, email: str, name: str, mail: DirectMail, idempotency_key: str
     ) -> AdminAction:
-        """Build a mail's admin action without storing it, so that the caller can store many in one
-        transaction.
+        """Build a mail's task without storing it, so that the caller can store many in one transaction.
 
         `email` must be valid.
         """
@@ -133,7 +136,7 @@ class DirectMailer:
     def _action(
         self, organizer: str, kind: NoticeKind, mail: Mail, address_hash: str, idempotency_key: str
     ) -> AdminAction:
-        """Build the admin action that holds an encrypted mail. Erasure finds the mail by `address_hash`."""
+        """Build the task that holds an encrypted mail. Erasure finds the mail by `address_hash`."""
         encrypted = encrypt_secret(
             msgspec.msgpack.encode((mail.recipient, mail.content)),
             self._notification.secret_key,
@@ -145,6 +148,7 @@ class DirectMailer:
             AdminActionKind.DIRECT_MAIL,
             organizer,
             self._clock.now_ms(),
+            # For a direct mail, `target` holds the kind of mail.
             target=kind.spec.stored_as or kind.value,
             addresses=(address_hash,),
             payload=encrypted,
@@ -153,6 +157,8 @@ class DirectMailer:
 
     async def _render(self, organizer: str, mail: DirectMail, name: str) -> Letter:
         branding = await self._brandings.find(organizer, mail.event)
+        # One mail about several booked dates can replace the usual mail for each date. If the organizer has
+        # their own template for the usual mail, combine it with the list of dates.
         if mail.replaces and (
             templates := await self._notification.notification_settings.templates(organizer)
         ):
@@ -163,7 +169,7 @@ class DirectMailer:
 
     async def status(self, number: int | None) -> NoticeStatus:
         """The delivery status of the mail whose number `send` returned."""
-        if number is None:
+        if number is None:  # the address was invalid
             return NoticeStatus.DEAD
         deliveries = await self._notification.deliveries.search(
             NoticeFilter(ids=(direct_mail_id(number, EMAIL),)), None, limit=1

@@ -1,7 +1,11 @@
 """GET /v1/facts: lets organizers poll for facts with a cursor, as an alternative to webhooks.
 
-A fact is a committed state change, such as a confirmed registration. The feed returns the same CloudEvents as
-webhooks do, without gaps. The cursor encodes the last sequence number read from each partition of the log.
+A fact is a committed state change, such as a confirmed registration. The facts of all organizers are spread
+over partitions, and numbered consecutively in each. A request scans the partitions in turn, and returns the
+caller's facts as the same CloudEvents that webhooks carry.
+
+The cursor lists the last number scanned in each partition: after [40, 7], the scan continues with fact 41 of
+partition 0 and fact 8 of partition 1.
 """
 
 from __future__ import annotations
@@ -109,7 +113,7 @@ class FactFeedOperations:
             scanned += read_count
             has_next_page = has_next_page or partition_has_more
         after = encode_feed_cursor(position)
-        return FactPage(items, after, has_next_page, after if has_next_page else None)
+        return FactPage(items, after, more=has_next_page, next_cursor=after if has_next_page else None)
 
     async def _read_partition(
         self,
@@ -180,6 +184,7 @@ def decode_feed_cursor(text: str | None) -> FeedPosition:
 
 
 def _encode_leb128(number: int) -> bytes:
+    """Encode a number with 7 bits per byte, the lowest first. A set high bit means that more bytes follow."""
     groups = []
     while number > 0x7F:
         groups.append(number & 0x7F | 0x80)

@@ -1,4 +1,9 @@
-"""The request and response bodies of an organizer's mail account, and their validation."""
+"""The request and response bodies of an organizer's mail account, and their validation.
+
+An organizer can send mail through their own SMTP server, and have bounces read from its IMAP inbox. Only the
+host, sender and password are usually needed; `parse_account` fills in the rest. `UNSET` marks a field that
+the request omits. The API's `SendingLimits` are stored as a `MailBudget`.
+"""
 
 from __future__ import annotations
 
@@ -125,9 +130,12 @@ def parse_account(
     username = sender if body.username is UNSET else body.username.strip()
     # Providers display app passwords in groups of characters, so a copied one may contain no-break spaces.
     password = re.sub(r"[\u00a0\u2007\u2009\u202f]", " ", body.password) if username else ""
+    # Reuse the stored password only for the same servers and login. Otherwise a caller could obtain it by
+    # naming a server of their own.
     if not password and stored and imap in (None, stored.imap):
         stored_login = (stored.host, stored.port, stored.security, stored.username, stored.microsoft)
         password = stored.password if stored_login == (host, port, security, username, microsoft_app) else ""
+    # Each check is (field, error code, a value that is truthy if the field is valid).
     checks = (
         ("/host", AccountFault.UNKNOWN_HOST.value, host),
         ("/imap/host", "mail_imap_server", not imap or imap.host),
@@ -164,11 +172,14 @@ def parse_account(
 
 
 def _parse_budget(requested: SendingLimits | None, host: str, stored: MailAccount | None) -> MailBudget:
+    """Return the sending limits: the stored ones, or the provider's defaults with the requested overrides."""
     if requested is None and stored and stored.host == host:
         return stored.budget
     provider_budget = next(
-        (budget for name, budget in _PROVIDER_BUDGETS.items() if re.fullmatch(name, host)), UNLIMITED
+        (budget for host_pattern, budget in _PROVIDER_BUDGETS.items() if re.fullmatch(host_pattern, host)),
+        UNLIMITED,
     )
+    # `to_builtins` leaves out `UNSET` fields, so an omitted limit keeps its default, whereas 0 lifts it.
     return replace(provider_budget, **msgspec.to_builtins(requested or {}))
 
 
@@ -190,7 +201,7 @@ def _parse_host(text: str) -> str:
     """Return the text as a normalized IP address or ASCII host name, or "" if it is neither."""
     host = text.strip().lower().removesuffix(".")
     try:
-        if ":" in host and "%" not in host:
+        if ":" in host and "%" not in host:  # an IPv6 address without a zone id
             return str(ip_address(host.strip("[]")))
         host = host.encode("idna").decode()
     except ValueError:

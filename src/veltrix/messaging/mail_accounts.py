@@ -175,8 +175,8 @@ class MailAccountOperations:
     async def save(self, request: HttpRequest, organizer: str, body: MailAccountIn) -> MailAccountOut:
         settings = self._settings.current
         account = parse_account(body, await self._accounts.find(organizer), settings.private_domains)
-        # Release 0.7.0 would not send the account's queued mail, so the upgrade must be complete.
-        # Accounts belong to no log partition, so the version is checked on partition 0.
+        # Refuse during a rolling upgrade from release 0.7.0, which would not send the account's mail. Each
+        # log partition tracks the active version; an account belongs to none, so the first one is asked.
         await self._gateway.require_rules(0, Since.MAIL_ACCOUNTS)
         await self._check(organizer, account)
         if not await self._accounts.save(organizer, account):
@@ -197,6 +197,7 @@ class MailAccountOperations:
         problems=("no_mail_account",),
     )
     async def remove(self, request: HttpRequest, organizer: str) -> None:
+        # A resumed request retries an interrupted one, which may already have removed the account.
         if not await self._accounts.remove(organizer) and not request.is_resumed:
             raise Problem("no_mail_account")
         await self._resume_delivery(request)
@@ -228,7 +229,12 @@ class MailAccountOperations:
         state = await self._states.of(organizer)
         waiting = await self._unsent.count_waiting(organizer)
         deferred = await self._states.count_deferred(organizer)
-        return MailStatusOut(state, waiting, await self._inboxes.fault(organizer) is not None, deferred)
+        return MailStatusOut(
+            state,
+            waiting,
+            bounces_unreadable=await self._inboxes.fault(organizer) is not None,
+            deferred=deferred,
+        )
 
     async def _load(self, organizer: str) -> MailAccount:
         account = await self._accounts.find(organizer)
@@ -237,9 +243,9 @@ class MailAccountOperations:
         return account
 
     async def _check(self, organizer: str, account: MailAccount, mail: Mail | None = None) -> None:
-        """Test the account against its servers, and raise `Problem` on failure.
+        """Log in to the SMTP server, then send `mail` if given, or else test any IMAP inbox for bounces.
 
-        Only one check per organizer runs at a time, because servers can be slow.
+        Raises `Problem` on failure. Only one check per organizer runs at a time, because servers can be slow.
         """
         if organizer in self._checking:
             raise Problem("too_many_requests").retry_after(limits.MAIL_ACCOUNT_CHECK_S)
@@ -247,15 +253,20 @@ class MailAccountOperations:
         try:
             if fault := await self._servers.check(account, mail):
                 raise invalid_body(FieldFault(_FIELD_BY_FAULT[fault], fault.value))
-            inbox = await self._servers.read_reports(account, None) if account.imap and not mail else None
-            if isinstance(inbox, AccountFault):
-                code = "mail_imap_server" if inbox in _WORDED_FOR_SMTP else inbox.value
+            imap_result = (
+                await self._servers.read_reports(account, None) if account.imap and not mail else None
+            )
+            if isinstance(imap_result, AccountFault):
+                code = "mail_imap_server" if imap_result in _WORDED_FOR_SMTP else imap_result.value
                 raise invalid_body(FieldFault("/imap/host", code))
         finally:
             self._checking.remove(organizer)
 
     async def _resume_delivery(self, request: HttpRequest) -> None:
-        """Ask the notification service to close the account's circuit breaker and reroute queued mails."""
+        """Ask the notification service to retry queued mails now, with the current account.
+
+        The service pauses an account that keeps failing, and the organizer may just have fixed the cause.
+        """
         key = request.organizer_key
         target = account_target(key.organizer)
         action = AdminAction(
@@ -264,7 +275,7 @@ class MailAccountOperations:
             self._clock.now_ms(),
             target=target,
             by=key.id,
-            request=request.derive_bytes("resume", 16).hex(),
+            request=request.derive_bytes("resume", 16).hex(),  # the action's idempotency key
         )
         await self._notification.notification_settings.add_action(action)
         self._states.invalidate(key.organizer)

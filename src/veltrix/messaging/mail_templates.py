@@ -1,5 +1,9 @@
-"""API operations on mail templates, an organizer's own texts for one kind of mail in one language: list,
-read, save, delete, preview, and send a test mail."""
+"""API operations on mail templates: list, read, save, delete, preview, and send a test mail.
+
+A template replaces the standard text of one kind of mail ("notice") in one language, such as the German
+confirmation. It is stored as a `NoticeTemplate`, whose version rises with each save. For validation and
+rendering, its texts go to `Previews` as a `Draft`. A draft with empty texts stands for the standard text.
+"""
 
 from __future__ import annotations
 
@@ -294,7 +298,7 @@ class MailTemplateOperations:
             draft,
             event,
             recipient,
-            idempotency_id.replace("cmd_", "tst_"),
+            idempotency_id.replace("cmd_", "tst_"),  # the mail's Message-ID
             await self._branding(request, event),
         )
         action_number = await send_test_mail(
@@ -307,6 +311,7 @@ class MailTemplateOperations:
             message,
             idempotency_id,
         )
+        # `Ordered` acknowledges a queued task. It has nothing to do with ticket orders.
         return action_response(Ordered(action_number), request)
 
     async def _draft_to_preview(self, request: HttpRequest, body: PreviewBody) -> tuple[Draft, str]:
@@ -319,8 +324,9 @@ class MailTemplateOperations:
         saved = await self._notification_ports.notification_settings.template(organizer, kind, locale)
         if saved is not None:
             return Draft(kind, locale, saved.subject, saved.text, saved.html), "yours"
-        self._validate(Draft(kind, locale, "-", "-"))  # dummy texts, to validate only the kind and locale
-        return Draft(kind, locale, "", ""), "standard"
+        # Use dummy texts, to validate only the kind and locale.
+        self._validate(Draft(kind, locale, subject="-", text="-"))
+        return Draft(kind, locale, subject="", text=""), "standard"
 
     def _valid_draft(self, request: HttpRequest, subject: str, text: str, html: str) -> Draft:
         draft = Draft(*_kind_and_locale(request), subject, text, html)
@@ -336,6 +342,7 @@ class MailTemplateOperations:
         return await self._brandings.find(request.organizer_key.organizer, event.id if event else "")
 
     async def _event(self, request: HttpRequest, body: PreviewBody) -> Event | None:
+        """Return the organizer's event to show in the preview, or None to use a sample event."""
         if not isinstance(body.event, str):
             return None
         event = (await self._event_cache.find(body.event)).event
@@ -399,6 +406,7 @@ async def send_test_mail(
         AdminActionKind.DIRECT_MAIL,
         key.organizer,
         clock.now_ms(),
+        # Erasing a person's data finds the mail by this hash of the address's canonical spelling.
         addresses=tuple(email_hashes(signer, key.organizer, recipient)[:1]),
         payload=encrypted,
         by=key.id,
