@@ -1,7 +1,8 @@
-"""The dialogs of an order's page, each named after the action that it submits (see `person.py`).
+"""Renders the dialogs in which an organizer changes an order.
 
-In forms and the API, `seat` is a ticket, `category` a ticket type, `spot` a reserved seat and `card` a
-multi-visit pass.
+Each dialog is named after the action that it submits. For example, the link `?open=paid` on the order's page
+opens "record a payment", prefilled with the amount due. `person.py` handles the submitted form, and has the
+dialog rendered again if the API rejects it.
 """
 
 from __future__ import annotations
@@ -36,7 +37,9 @@ DIALOGS: Final = {
     "address": "correct_address.html",
     "transfer": "pass_on.html",
     "date": "change_date.html",
+    # Choose other reserved seats.
     "spots": "change_spots.html",
+    # Change the visits or the expiry of a multi-visit pass.
     "card": "change_pass.html",
     # Add a ticket, add an add-on, or change a ticket's type.
     **dict.fromkeys(("seats", "addons", "move"), "choose_ticket.html"),
@@ -69,11 +72,12 @@ async def person_dialog(
     problem: Problem | None = None,
 ) -> HttpResponse:
     """Render an action's dialog, with `fields` from the link that opened it or from the rejected form."""
+    # A colleague saved in the meantime, so show both people's edits merged.
     if isinstance(problem, EditConflict):
         fields = problem.merge.fields
-    initial, values = await _form(visitor, queries, order, action, fields)
+    initial, context = await _form(visitor, queries, order, action, fields)
     if action == "date":
-        values["dates"] = (await visitor.api.read(OtherDatesOut, f"{api_path(visitor)}/other-dates")).items
+        context["dates"] = (await visitor.api.read(OtherDatesOut, f"{api_path(visitor)}/other-dates")).items
     faults = form_error_messages(visitor, problem)
     return visitor.page(
         DIALOGS[action],
@@ -83,7 +87,7 @@ async def person_dialog(
         action=action,
         fields=initial | fields,
         faults={_FIELD_OF_POINTER.get(pointer, pointer): text for pointer, text in faults.items()},
-        **values,
+        **context,
     )
 
 
@@ -92,8 +96,9 @@ def note_fields(note: NoteOut) -> Fields:
 
 
 def holder_address(order: Order, former_order: str) -> str:
-    """Return the e-mail address of the previous holder identified by `former_order`, or the contact's if
-    it is empty.
+    """Return the e-mail address to correct: a previous holder's, or by default the current contact's.
+
+    Somebody who has transferred their tickets keeps an order id of their own, which is `former_order`.
     """
     addresses = {former.order: former.email for former in order.view.former_holders or ()}
     if order.view.contact:
@@ -103,15 +108,15 @@ def holder_address(order: Order, former_order: str) -> str:
 
 async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, fields: Fields) -> _Form:
     if action == "edit":
-        parts = editable_sections(order.event, order.view)
-        values = {
-            "parts": parts,
+        sections = editable_sections(order.event, order.view)
+        context = {
+            "parts": sections,
             # The form sends these hashes back, so that a colleague's concurrent edit can be detected.
-            "seen": field_hashes(current_field_values(parts)),
+            "seen": field_hashes(current_field_values(sections)),
             "countries": country_names(visitor.language),
         }
         # A submitted form has an "action" field, and is shown again with only the submitted values.
-        return ({} if "action" in fields else current_field_values(parts)), values
+        return ({} if "action" in fields else current_field_values(sections)), context
     if action == "note":
         note = await visitor.api.read(NoteOut, f"{api_path(visitor)}/note")
         return note_fields(note), {
@@ -140,77 +145,90 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
 
 
 async def _seats_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
+    """Prepare the seat map on which the order's tickets get other reserved seats (`spot`)."""
     tickets_by_seat = {ticket.spot: ticket for ticket in order.tickets if ticket.spot}
     if not (tickets_by_seat and order.event.hall):
         raise Problem("not_found")
     hall = parse_hall(order.event.hall)
-    tickets = []
+    map_tickets = []
     for seat, ticket in tickets_by_seat.items():
         field = f"spot.{ticket.number}"
         requested = fields.get(field, "")
-        tickets.append(
+        map_tickets.append(
             MapTicket(field, order.seat_label(ticket), requested if requested in hall.seats else seat)
         )
+    # The order's own seats remain selectable.
     taken = await taken_seat_keys(visitor, order.event) - tickets_by_seat.keys()
-    seat_map = SeatMap(hall, taken, tickets, fields.get("hall_part", ""), visitor.language)
+    seat_map = SeatMap(hall, taken, map_tickets, fields.get("hall_part", ""), visitor.language)
+    # The button that redraws the map needs no extra HTML attributes.
     return {}, {"seat_map": seat_map, "redrawing": {}}
 
 
 def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, int]) -> _Form:
+    """Prepare the choice of a ticket type (`category`) and, if the type has time slots, of a slot.
+
+    The action "seats" adds a ticket, "addons" adds an add-on to an existing ticket, and "move" changes an
+    existing ticket. The field `seat` holds the existing ticket's number. `prices` has only the types on
+    offer.
+    """
     ticket = next(
         (ticket for ticket in order.registration.seats if str(ticket.number) == fields.get("seat")), None
     )
-    wants_extra = action == "addons" or bool(action == "move" and ticket and ticket.addon_to)
+    wants_addon = action == "addons" or bool(action == "move" and ticket and ticket.addon_to)
     # A ticket can change only to a type that admits the same number of people.
-    admits = {ticket_type.key: ticket_type.admits for ticket_type in order.event.categories}
+    people_by_type = {ticket_type.key: ticket_type.admits for ticket_type in order.event.categories}
     ticket_types = [
         ticket_type
         for ticket_type in order.event.categories
-        if (ticket_type.addon_to is not None) == wants_extra
+        if (ticket_type.addon_to is not None) == wants_addon
         and ticket_type.key in prices
-        and (wants_extra or not ticket or ticket_type.admits == admits[ticket.category])
+        and (wants_addon or not ticket or ticket_type.admits == people_by_type[ticket.category])
+        # The ticket's current type is offered only so that its time slot can be changed.
         and not (ticket and ticket_type.key == ticket.category and not ticket.slot)
     ]
     current_slot = ticket.slot if ticket and action == "move" else UNSET
     slots = {
         ticket_type.key: [
             (slot.key, order.titles[slot.key])
-            for row in order.slot_rows.values()
-            if ticket_type.key in row.settings.categories
-            for slot in row.slots
+            for slot_row in order.slot_rows.values()
+            if ticket_type.key in slot_row.settings.categories
+            for slot in slot_row.slots
             if slot.free or slot.key == current_slot
         ]
         for ticket_type in ticket_types
     }
-    chosen = {"category": ticket_types[0].key if ticket_types else ""}
+    initial = {"category": ticket_types[0].key if ticket_types else ""}
     if ticket and current_slot:
-        chosen = {"category": ticket.category} | {f"slot.{key}": current_slot for key in slots}
-    return chosen, {"seat": ticket, "categories": ticket_types, "prices": prices, "slots": slots}
+        initial = {"category": ticket.category} | {f"slot.{key}": current_slot for key in slots}
+    return initial, {"seat": ticket, "categories": ticket_types, "prices": prices, "slots": slots}
 
 
 def _money_form(visitor: Visitor, order: Order, action: str, fields: Fields) -> _Form:
-    payment = order.payment
-    currency = payment.currency if payment else order.event.categories[0].price.currency
-    owed_minor = unsent_refund_minor(payment) if payment else 0
+    """Prepare a dialog that records a payment or makes a refund, and suggest the amount."""
+    balance = order.payment
+    currency = balance.currency if balance else order.event.categories[0].price.currency
+    refund_owed_minor = unsent_refund_minor(balance) if balance else 0
     if action == "give_back":
-        online = [online for online in order.online if online.id == fields.get("payment")]
-        remaining_minor = sum(refundable_minor(order, chosen) for chosen in online)
-        suggested_minor = min(owed_minor, remaining_minor) or remaining_minor
+        selected = [payment for payment in order.online if payment.id == fields.get("payment")]
+        remaining_minor = sum(refundable_minor(order, payment) for payment in selected)
+        # Suggest what is owed, as far as this online payment covers it. If nothing is owed, suggest all that
+        # remains of the payment.
+        suggested_minor = min(refund_owed_minor, remaining_minor) or remaining_minor
     elif fields.get("refund"):
-        suggested_minor = owed_minor
+        suggested_minor = refund_owed_minor
     else:
         suggested_minor = (
-            order.booking.due_minor if action == "paid_all" or not payment else payment.due_minor
+            order.booking.due_minor if action == "paid_all" or not balance else balance.due_minor
         )
     initial = {
         "amount": format_amount_input(suggested_minor, currency, visitor.language)
         if suggested_minor > 0
         else "",
-        "source": "at_door" if payment and payment.method == "at_door" else "transfer",
+        "source": "at_door" if balance and balance.method == "at_door" else "transfer",
     }
-    payments = (payment.money or ()) if payment else ()
+    payments = (balance.money or ()) if balance else ()
     # `of_giver` marks a payment by a previous holder, who has since transferred the ticket.
     is_from_previous_holder = any(
-        money.of_giver for money in payments if money.reference == fields.get("payment")
+        payment.of_giver for payment in payments if payment.reference == fields.get("payment")
     )
     return initial, {"currency": currency, "was_passed_on": is_from_previous_holder}

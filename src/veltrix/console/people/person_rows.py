@@ -1,6 +1,8 @@
-"""Builds the rows of the attendee list, one for each person in an order.
+"""Builds the rows of the console's attendee list.
 
-In the API, `seats` are tickets, `category` is a ticket type, and `spot` is a reserved seat.
+The API returns orders, but the list shows people. If Ada buys tickets for herself and Ben, her order becomes
+two rows, and a search for "Ben" shows only his. In the API, an order's `seats` are its tickets (`SeatOut`),
+and a ticket's `category` is its type.
 """
 
 from __future__ import annotations
@@ -49,70 +51,76 @@ class PersonRow:
 
 @dataclass(frozen=True, slots=True)
 class _Holder:
+    """The person for whom a ticket is: its named attendee, or else the buyer."""
+
     name: str
     email: str
     is_buyer: bool = False
 
 
 class PersonRows:
-    def __init__(self, visitor: Visitor, event: EventOut, selection: Fields) -> None:
+    """Splits orders into rows. `filters` are the list's query parameters, such as `checked_in=true`."""
+
+    def __init__(self, visitor: Visitor, event: EventOut, filters: Fields) -> None:
         self._visitor = visitor
         self._event = event
-        self._selection = selection
+        self._filters = filters
         self._titles = ticket_type_titles(visitor, event)
 
     def for_order(self, order: RegistrationOut) -> list[PersonRow]:
-        """Return the rows for the people in an order who match the selection."""
+        """Return the rows for the people in an order who match the filters."""
         contact = order.contact
-        selection = self._selection
+        filters = self._filters
         erased = self._visitor.text["people"]["erased"]
         buyer = _Holder(contact.name if contact else erased, contact.email if contact else "", is_buyer=True)
+        # Cancelled tickets are listed only if the order has no others.
         tickets = [ticket for ticket in order.seats if ticket.status != "cancelled"] or order.seats
-        holders: dict[_Holder, list[SeatOut]] = {}
+        tickets_by_holder: dict[_Holder, list[SeatOut]] = {}
         for ticket in tickets:
-            holders.setdefault(_holder(ticket, buyer), []).append(ticket)
+            tickets_by_holder.setdefault(_holder(ticket, buyer), []).append(ticket)
         # The API has already selected the order, so if no single person matches, all of them are shown.
         shown = {
             holder: holder_tickets
-            for holder, holder_tickets in holders.items()
+            for holder, holder_tickets in tickets_by_holder.items()
             if self._is_selected(order, holder_tickets)
-        } or holders
-        if "q" in selection:  # the search text
+        } or tickets_by_holder
+        if "q" in filters:  # the search text
             shown = {
                 holder: holder_tickets
                 for holder, holder_tickets in shown.items()
-                if _matches_query(holder, selection["q"])
+                if _matches_query(holder, filters["q"])
             } or shown
-        elif order.status not in ACTIVE or _ORDER_FILTERS & selection.keys():
+        elif order.status not in ACTIVE or _ORDER_FILTERS & filters.keys():
             shown = {buyer: tickets}
         return [
             PersonRow(
-                order.id,
-                holder.name,
-                holder.email,
-                "" if holder.is_buyer else buyer.name,
-                self._describe_tickets(holder_tickets),
-                sum(not (ticket.addon_to or ticket.donation) for ticket in holder_tickets),
-                self._badges(
+                order=order.id,
+                name=holder.name,
+                email=holder.email,
+                buyer="" if holder.is_buyer else buyer.name,
+                tickets=self._describe_tickets(holder_tickets),
+                ticket_count=sum(not (ticket.addon_to or ticket.donation) for ticket in holder_tickets),
+                badges=self._badges(
                     order, holder_tickets, with_amounts=holder.is_buyer or len(holder_tickets) == len(tickets)
                 ),
-                self._amount(order, holder_tickets, is_whole=len(holder_tickets) == len(tickets)),
-                order.tags or (),
-                len(holders) > 1,
+                amount=self._amount(order, holder_tickets, is_whole=len(holder_tickets) == len(tickets)),
+                tags=order.tags or (),
+                shares_order=len(tickets_by_holder) > 1,
             )
             for holder, holder_tickets in shown.items()
         ]
 
     def _is_selected(self, order: RegistrationOut, tickets: Sequence[SeatOut]) -> bool:
-        selection = self._selection
-        type_keys = {selection[name] for name in ("category", "addon") if name in selection}
+        """Return whether one person's tickets match the filters for ticket type, check-in and answer."""
+        filters = self._filters
+        type_keys = {filters[name] for name in ("category", "addon") if name in filters}
         checked_in = str(any(ticket.checked_in_at for ticket in tickets)).lower()
         # The filter has the form "diet:vegan". An answer for the whole order applies to all its people.
-        question, _, answer = selection.get("answer", "").partition(":")
+        question, _, answer = filters.get("answer", "").partition(":")
         skips_answer_check = not question or question in (order.answers or {})
         return (
             type_keys <= {ticket.category for ticket in tickets}
-            and selection.get("checked_in", checked_in) == checked_in
+            and filters.get("checked_in", checked_in) == checked_in
             and (
                 skips_answer_check
                 or any(_has_answer(ticket, question, answer) for ticket in tickets if not ticket.addon_to)
@@ -129,26 +137,37 @@ class PersonRows:
         return " · ".join(parts)
 
     def _amount(self, order: RegistrationOut, tickets: Sequence[SeatOut], *, is_whole: bool) -> str:
+        """Format the order's total if the row covers the whole order, or else the prices of the row's
+        tickets.
+        """
+        # These orders still wait for a free seat, an approval, a lottery or an e-mail verification.
         if not order.payment or order.status in ("waitlisted", "applied", "entered", "unverified"):
             return ""
-        prices = sum(ticket.price.amount_minor for ticket in tickets if ticket.status != "waiting")
-        minor = order.payment.total_minor if is_whole else prices
-        return self._visitor.fmt.money(minor, order.payment.currency, column=True) if minor else ""
+        prices_minor = sum(ticket.price.amount_minor for ticket in tickets if ticket.status != "waiting")
+        amount_minor = order.payment.total_minor if is_whole else prices_minor
+        return (
+            self._visitor.fmt.money(amount_minor, order.payment.currency, column=True) if amount_minor else ""
+        )
 
     def _badges(
         self, order: RegistrationOut, tickets: Sequence[SeatOut], *, with_amounts: bool
     ) -> list[Badge]:
-        """Return badges for a notable status, an open balance and check-in."""
+        """Return badges for a notable status, an open balance and check-in.
+
+        The balance belongs to the whole order, so the rows of further attendees (not `with_amounts`) say at
+        most "unpaid".
+        """
         words = self._visitor.text["standing"]
-        payment = order.payment
+        balance = order.payment
         status = status_of(self._event, order)
-        owes = bool(payment and payment.due_minor > 0 and status != "waitlisted")
+        owes = bool(balance and balance.due_minor > 0 and status != "waitlisted")
         badges = []
+        # If the tickets are held until they are paid, the payment badge below already says so.
         if status != "confirmed" and not (status == "held" and owes):
             badges.append(status_badge(self._visitor, status))
-        if payment and with_amounts and (owes or payment.due_minor < 0):
-            badges.append(_money_badge(self._visitor, payment, words))
-        elif payment and owes and (status == "held" or payment.due_minor >= payment.total_minor):
+        if balance and with_amounts and (owes or balance.due_minor < 0):
+            badges.append(_money_badge(self._visitor, balance, words))
+        elif balance and owes and (status == "held" or balance.due_minor >= balance.total_minor):
             badges.append(Badge(words["unpaid"]))
         # The order's position in the result of the draw (ticket lottery).
         if order.entry and order.entry.place:
@@ -177,16 +196,22 @@ def status_badge(visitor: Visitor, status: str) -> Badge:
     )
 
 
-def _money_badge(visitor: Visitor, payment: BalanceOut, words: Mapping[str, str]) -> Badge:
-    text_key = "due"
-    amount_minor = payment.due_minor
+def _money_badge(visitor: Visitor, balance: BalanceOut, words: Mapping[str, str]) -> Badge:
+    """Show the amount due or, if that is negative, the earliest unfinished stage of the refund.
+
+    The organizer first decides whether to refund ("undecided"), then has to pay ("give_back"), and finally
+    waits for the bank or the payment provider ("sending").
+    """
+    label_key = "due"
+    amount_minor = balance.due_minor
     if amount_minor < 0:
-        undecided_minor = (payment.undecided_minor or 0) - (payment.promised_minor or 0)
-        unsent_minor = unsent_refund_minor(payment)
-        text_key = "undecided" if undecided_minor else "give_back" if unsent_minor else "sending"
+        # The part that the refund terms promise needs no decision.
+        undecided_minor = (balance.undecided_minor or 0) - (balance.promised_minor or 0)
+        unsent_minor = unsent_refund_minor(balance)
+        label_key = "undecided" if undecided_minor else "give_back" if unsent_minor else "sending"
         amount_minor = undecided_minor or unsent_minor or -amount_minor
-    label = words[text_key].format(amount=visitor.fmt.money(amount_minor, payment.currency))
-    return Badge(label, "plain" if text_key == "sending" else "warn")
+    label = words[label_key].format(amount=visitor.fmt.money(amount_minor, balance.currency))
+    return Badge(label, "plain" if label_key == "sending" else "warn")
 
 
 def _holder(ticket: SeatOut, buyer: _Holder) -> _Holder:

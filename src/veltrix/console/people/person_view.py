@@ -1,7 +1,8 @@
-"""Renders an order's page: alerts, tickets, payments and history.
+"""Renders the console page on which an organizer sees one order: alerts, tickets, payments and history.
 
-In the API, `seat` is a ticket, `category` a ticket type, `spot` a reserved seat and `card` a multi-visit
-pass.
+`Order` bundles what was read from the API. Its `registration` has the status and the tickets (`seats`), and
+its `view` has the personal data. The `visitor` is the signed-in team member, whose permissions decide which
+actions the menus offer.
 """
 
 from __future__ import annotations
@@ -38,6 +39,7 @@ from veltrix.web.requests import HttpResponse
 @dataclass(frozen=True, slots=True)
 class TicketRow:
     seat: SeatOut
+    """The ticket."""
     title: str
     badge: Badge | None
     answers: QuestionAnswerPairs
@@ -46,11 +48,12 @@ class TicketRow:
 
 @dataclass(frozen=True, slots=True)
 class HistoryRow:
-    """An entry in the order's history. `remark` names the actor or a mail's delivery status."""
+    """An entry in the order's history."""
 
     time: str
     text: str
     remark: str
+    """Who acted or, for a mail, its delivery status."""
     note: str = ""
 
 
@@ -68,7 +71,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         event=event,
         order=order,
         status=status_badge(visitor, status_of(event, registration)),
-        entry=_entry_text(visitor, order),
+        entry=_lottery_text(visitor, order),
         menu=list(_menu(visitor, order)),
         alerts=await alerts_of(visitor, order),
         tickets=[
@@ -76,6 +79,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
             for ticket in sort_with_extras(registration.seats)
         ],
         answers=answers[0],  # key 0 has the order's own answers; the other keys are ticket numbers
+        # `card` is set if the order is a multi-visit pass.
         pass_until=registration.card and last_valid_day(event, registration.card),
         balance=order.payment and await money_view(visitor, order, order.payment),
         documents=documents_view(visitor, order, invoices),
@@ -85,7 +89,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
     )
 
 
-def _entry_text(visitor: Visitor, order: Order) -> str:
+def _lottery_text(visitor: Visitor, order: Order) -> str:
     """Describe the order's entry in the draw (ticket lottery); empty if it has no entry."""
     entry = order.registration.entry
     status = order.registration.status
@@ -101,6 +105,7 @@ def _entry_text(visitor: Visitor, order: Order) -> str:
 
 
 def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
+    """Yield the actions that apply to the whole order."""
     words = visitor.text["person"]
     registration = order.registration
     may_write = visitor.api.may(Scope.WRITE)
@@ -113,13 +118,18 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
             yield Action(words["release"], post={"action": "release"}, icon="clock")
         if order.event.series and not registration.card:
             yield Action(words["change_date"], order.dialog("date"), icon="calendar")
+        # An order that has only entered the lottery has no tickets to transfer yet.
         if registration.status != "entered":
             yield Action(words["transfer"], order.dialog("transfer"), icon="arrow")
     elif may_write and order.view.contact:
         yield Action(words["address"], order.dialog("address"), icon="edit")
-    for former in (order.view.former_holders or ()) if may_write else ():
-        hint = words["former_holder"].format(name=former.name)
-        yield Action(words["address"], order.dialog("address", order=former.order), icon="edit", hint=hint)
+    # The addresses of people who have transferred their tickets can be corrected too.
+    for former_holder in (order.view.former_holders or ()) if may_write else ():
+        hint = words["former_holder"].format(name=former_holder.name)
+        yield Action(
+            words["address"], order.dialog("address", order=former_holder.order), icon="edit", hint=hint
+        )
+    # The remaining actions do not apply once the personal data has been erased.
     if order.view.contact is None:
         return
     if status_of(order.event, registration) == "confirmed":
@@ -150,17 +160,20 @@ def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: QuestionAn
 def _ticket_menu(visitor: Visitor, order: Order, ticket: SeatOut) -> Iterator[Action]:
     words = visitor.text["person"]
     ticket_types = order.event.categories
-    extras = sum(ticket_type.addon_to is not None for ticket_type in ticket_types)
-    kinds = {
+    addon_type_count = sum(ticket_type.addon_to is not None for ticket_type in ticket_types)
+    # Two types are interchangeable if both or neither are add-ons, and they admit equally many people.
+    kind_by_type = {
         ticket_type.key: (ticket_type.addon_to is None, ticket_type.admits) for ticket_type in ticket_types
     }
-    # Offer a change if the ticket has a slot or a comparable type exists. Members of a group ticket
-    # (`part_of`) cannot be changed or cancelled individually.
-    if not ticket.part_of and (ticket.slot or list(kinds.values()).count(kinds[ticket.category]) > 1):
+    # Offer a change if the ticket has a time slot, or another type is interchangeable with its own
+    # (`category`). Members of a group ticket (`part_of`) cannot be changed or cancelled individually.
+    if not ticket.part_of and (
+        ticket.slot or list(kind_by_type.values()).count(kind_by_type[ticket.category]) > 1
+    ):
         yield Action(words["move"], order.dialog("move", seat=ticket.number), icon="edit")
-    if ticket.spot:
+    if ticket.spot:  # a reserved seat
         yield Action(visitor.text["seating"]["change_seats"], order.dialog("spots"), icon="ticket")
-    if not (ticket.addon_to or ticket.donation) and extras:
+    if not (ticket.addon_to or ticket.donation) and addon_type_count:
         yield Action(words["add_addon"], order.dialog("addons", seat=ticket.number), icon="plus")
     if not (ticket.addon_to or ticket.donation) and order.registration.status != "entered":
         yield Action(words["transfer"], order.dialog("transfer", seat=ticket.number), icon="arrow")
@@ -183,7 +196,9 @@ def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: H
             words["planned"] if entry.status == "pending" and is_future else text["deliveries"][entry.status]
         )
         return HistoryRow(
-            entry.time, f"{words['mail']}{colon} {text['mail_kinds'].get(entry.notice, entry.notice)}", state
+            time=entry.time,
+            text=f"{words['mail']}{colon} {text['mail_kinds'].get(entry.notice, entry.notice)}",
+            remark=state,
         )
     parts = [_describe_entry(visitor, invoices, entry)]
     if entry.category:
@@ -198,12 +213,17 @@ def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: H
         actor = entry.name
     note = " · ".join(filter(None, (entry.note or "", *(entry.tags or ()))))
     return HistoryRow(
-        entry.time, f"{colon} ".join(parts), words["by_system"] if entry.by == "system" else actor, note
+        time=entry.time,
+        text=f"{colon} ".join(parts),
+        remark=words["by_system"] if entry.by == "system" else actor,
+        note=note,
     )
 
 
 def _describe_entry(visitor: Visitor, invoices: InvoiceList, entry: HistoryEntry) -> str:
     text = visitor.text
+    # One API operation writes both invoices and receipts, so the history can name the kind of document only
+    # if the order's documents are all of one kind.
     receipt_flags = {document.receipt for document in invoices.items if document.buyer}
     if entry.operation == "writeInvoice" and len(receipt_flags) == 1:
         return str(text["receipts" if True in receipt_flags else "invoices"]["written"])

@@ -1,7 +1,11 @@
-"""Builds the alerts on an order's page, each with the actions that resolve it (see `person.py`).
+"""Builds the alerts on an order's page, such as "payment overdue", each with buttons that resolve it.
 
-A booking consists of orders for several occurrences (`dates`) of a series that are paid together. A refund is
-`undecided` until the organizer grants it or keeps the money; its `promised` part cannot be kept.
+Most alerts concern money. Suppose that a paid ticket of €100 is cancelled, and the refund terms promise 60%.
+The €100 are then `undecided`: €60 of them are `promised`, and the alert asks the organizer whether to refund
+the other €40 too or to keep them as a fee. Afterwards, the alert asks to send the refund, unless the payment
+provider does that automatically.
+
+`person.py` handles the actions that the buttons post.
 """
 
 from __future__ import annotations
@@ -114,26 +118,33 @@ async def _application_alert(visitor: Visitor, order: Order) -> Alert:
 
 
 class _MoneyAlerts:
-    def __init__(self, visitor: Visitor, order: Order, payment: BalanceOut) -> None:
+    """The alerts about an order's balance: at most one for money due, and one for a refund.
+
+    Orders for several dates of a recurring event can be paid together, as one booking. An alert about the
+    whole booking then replaces the alert about the single order.
+    """
+
+    def __init__(self, visitor: Visitor, order: Order, balance: BalanceOut) -> None:
         self._visitor = visitor
         self._order = order
-        self._payment = payment
+        self._balance = balance
         self._words = visitor.text["asks"]
 
     def all(self) -> Iterator[Alert]:
         due = self._lost_dispute() or self._booking_due() or self._amount_due()
-        for_booking = None if self._failed_refunds(self._order.online) else self._booking_refund()
-        yield from filter(None, (due, for_booking or self._refund_due()))
+        # Only the order's own alert can deal with an online refund that has failed.
+        booking_refund = None if self._failed_refunds(self._order.online) else self._booking_refund()
+        yield from filter(None, (due, booking_refund or self._refund_due()))
 
     def _format_text(self, name: str, amount_minor: int) -> str:
-        return str(self._words[name].format(amount=self._money(amount_minor)))
+        return str(self._words[name].format(amount=self._format_money(amount_minor)))
 
-    def _money(self, amount_minor: int) -> str:
-        return self._visitor.fmt.money(amount_minor, self._payment.currency)
+    def _format_money(self, amount_minor: int) -> str:
+        return self._visitor.fmt.money(amount_minor, self._balance.currency)
 
     def _post_action(self, label: str, action: str, amount_minor: int, **fields: str) -> Action:
         """Return a button that posts `action` with an amount in minor currency units."""
-        amount = format_amount_input(amount_minor, self._payment.currency, self._visitor.language)
+        amount = format_amount_input(amount_minor, self._balance.currency, self._visitor.language)
         return Action(self._words[label], post={"action": action, "amount": amount, **fields})
 
     def _reminder(self) -> list[Action]:
@@ -141,56 +152,66 @@ class _MoneyAlerts:
         return [Action(self._words["remind"], post={"action": "remind"})] if contact and contact.email else []
 
     def _lost_dispute(self) -> Alert | None:
-        payment, words = self._payment, self._words
-        is_lost = any(online.dispute_status == "lost" for online in self._order.online)
-        if not (is_lost and payment.charged_back_minor and payment.due_minor > 0):
+        """Return an alert if money is due again because the payer's bank took a payment back (a
+        chargeback).
+        """
+        balance, words = self._balance, self._words
+        is_lost = any(payment.dispute_status == "lost" for payment in self._order.online)
+        if not (is_lost and balance.charged_back_minor and balance.due_minor > 0):
             return None
         cancel = Action(self._visitor.text["person"]["cancel"], post={"action": "cancel"})
         waive = Action(words["keep_tickets"], post={"action": "enough"})
-        title = self._format_text("charged_back", payment.charged_back_minor)
+        title = self._format_text("charged_back", balance.charged_back_minor)
         return Alert(title, words["charged_back_text"], (cancel, waive, *self._reminder()), "bad")
 
     def _booking_due(self) -> Alert | None:
         """Return the alert for an outstanding bank transfer that covers a whole booking, if any."""
         booking = self._order.booking
-        payment = self._payment
+        balance = self._balance
         words = self._words
         if (
             len(booking.dates) <= 1
             or not booking.due_minor
-            or payment.method != "transfer"
-            or payment.due_minor < 0
+            or balance.method != "transfer"
+            or balance.due_minor < 0
         ):
             return None
-        paid = Action(words["arrived_all"], self._order.dialog("paid_all"))
+        record_payment = Action(words["arrived_all"], self._order.dialog("paid_all"))
         return Alert(
-            self._format_text("due", booking.due_minor), words["due_together"], (*self._reminder(), paid)
+            self._format_text("due", booking.due_minor),
+            words["due_together"],
+            (*self._reminder(), record_payment),
         )
 
     def _amount_due(self) -> Alert | None:
-        payment, words, order = self._payment, self._words, self._order
-        if payment.due_minor <= 0 or not self._is_payment_expected():
+        """Return the alert for a partly paid, overdue or unpaid order, if any."""
+        balance, words, order = self._balance, self._words, self._order
+        if balance.due_minor <= 0 or not self._is_payment_expected():
             return None
-        if arrived_minor := payment.total_minor - payment.due_minor:
+        if arrived_minor := balance.total_minor - balance.due_minor:
             text = words["arrived"].format(
-                paid=self._money(arrived_minor), total=self._money(payment.total_minor)
+                paid=self._format_money(arrived_minor), total=self._format_money(balance.total_minor)
             )
             waive = Action(words["accept"], post={"action": "enough"})
-            return Alert(self._format_text("missing", payment.due_minor), text, (*self._reminder(), waive))
+            return Alert(self._format_text("missing", balance.due_minor), text, (*self._reminder(), waive))
         text = ""
         if deadline := order.registration.hold_deadline:
             text = words["until"].format(deadline=self._visitor.fmt.deadline(deadline, order.event.time_zone))
-        paid = Action(words["arrived_all"], order.dialog("paid"))
+        record_payment = Action(words["arrived_all"], order.dialog("paid"))
         if order.registration.overdue_since:
             release = Action(
                 self._visitor.text["bulk"]["buttons"]["release_overdue"], post={"action": "release"}
             )
             return Alert(
-                self._format_text("overdue", payment.due_minor), text, (paid, release, *self._reminder())
+                self._format_text("overdue", balance.due_minor),
+                text,
+                (record_payment, release, *self._reminder()),
             )
         confirm = Action(self._visitor.text["person"]["confirm"], post={"action": "confirm"})
-        actions = (paid, confirm) if payment.method == "online" else (*self._reminder(), paid)
-        return Alert(self._format_text("due", payment.due_minor), text, actions)
+        actions = (
+            (record_payment, confirm) if balance.method == "online" else (*self._reminder(), record_payment)
+        )
+        return Alert(self._format_text("due", balance.due_minor), text, actions)
 
     def _booking_refund(self) -> Alert | None:
         """Return a single refund alert for all cancelled occurrences of a booking.
@@ -225,39 +246,45 @@ class _MoneyAlerts:
         """Return the alert for a refund that has not been sent yet, with actions to decide its undecided
         part.
         """
-        payment, words = self._payment, self._words
-        if not (refund_minor := unsent_refund_minor(payment)):
+        balance, words = self._balance, self._words
+        if not (refund_minor := unsent_refund_minor(balance)):
             return None
-        undecided_minor = payment.undecided_minor or 0
-        promised_minor = payment.promised_minor or 0
-        retainable_minor = undecided_minor - promised_minor
+        undecided_minor = balance.undecided_minor or 0
+        promised_minor = balance.promised_minor or 0
+        keepable_minor = undecided_minor - promised_minor
         is_automatic = self._is_automatic()
         title = self._format_text(
-            "undecided" if retainable_minor else "give_back", retainable_minor or refund_minor
+            "undecided" if keepable_minor else "give_back", keepable_minor or refund_minor
         )
         notes = list(self._previous_holders())
-        decisions = []
-        if retainable_minor:
-            decisions = [
+        decision_buttons = []
+        if keepable_minor:
+            decision_buttons = [
                 self._post_action(
                     "give_online" if is_automatic else "grant", "return", min(refund_minor, undecided_minor)
                 ),
-                self._post_action("keep", "keep", retainable_minor),
+                self._post_action("keep", "keep", keepable_minor),
             ]
             if promised_minor:
                 notes.insert(0, self._format_text("promised", promised_minor))
         if is_automatic:
-            text = words["online_text" if retainable_minor else "online_soon"]
-            return Alert(title, " ".join((text, *notes)), decisions)
-        refund_file_links = self._refund_file_links() if retainable_minor < refund_minor else []
-        if self._failed_refunds([online for online in self._order.online if online.is_contested]):
+            text = words["online_text" if keepable_minor else "online_soon"]
+            return Alert(title, " ".join((text, *notes)), decision_buttons)
+        # Offer a bank transfer only if some of the refund is already certain.
+        refund_file_links = self._refund_file_links() if keepable_minor < refund_minor else []
+        # During a dispute, the payer's bank may return the money itself, so warn before it is refunded by
+        # hand.
+        if self._failed_refunds([payment for payment in self._order.online if payment.is_contested]):
             text = " ".join((words["disputed_text"], *notes))
             return Alert(
-                self._format_text("disputed", refund_minor), text, [*decisions, *refund_file_links], "bad"
+                self._format_text("disputed", refund_minor),
+                text,
+                [*decision_buttons, *refund_file_links],
+                "bad",
             )
         record_refund = self._post_action("given_back", "paid", refund_minor, refund="1")
-        sentences = notes if retainable_minor else [words["give_back_text"], *notes]
-        return Alert(title, " ".join(sentences), [*decisions, record_refund, *refund_file_links])
+        sentences = notes if keepable_minor else [words["give_back_text"], *notes]
+        return Alert(title, " ".join(sentences), [*decision_buttons, record_refund, *refund_file_links])
 
     def _previous_holders(self) -> Iterator[str]:
         """Describe the refunds owed to people who paid and then transferred their ticket.
@@ -266,51 +293,54 @@ class _MoneyAlerts:
         one.
         """
         payers = {
-            online.id: refund.owed_to
-            for online in self._order.online
-            for refund in self._failed_refunds([online])
+            online_payment.id: refund.owed_to
+            for online_payment in self._order.online
+            for refund in self._failed_refunds([online_payment])
         }
-        amounts = Counter[tuple[str | None, str | None]]()
-        for money in self._payment.money or ():
+        owed_by_payer = Counter[tuple[str | None, str | None]]()
+        for payment in self._balance.money or ():
             # `of_giver` marks a payment by a previous holder.
-            if money.of_giver:
-                payer = money.paid_by or payers.get(money.id or "")
-                amounts[(payer.name, payer.email) if payer else (None, None)] += money.give_back_minor or 0
+            if payment.of_giver:
+                payer = payment.paid_by or payers.get(payment.id or "")
+                owed_by_payer[(payer.name, payer.email) if payer else (None, None)] += (
+                    payment.give_back_minor or 0
+                )
         # Unary plus drops the payers who are owed nothing.
-        for (name, email), amount_minor in (+amounts).items():
+        for (name, email), amount_minor in (+owed_by_payer).items():
             text = self._words["previous_holder" if email else "previous_holder_unknown"]
-            yield text.format(amount=self._money(amount_minor), name=name, email=email)
+            yield text.format(amount=self._format_money(amount_minor), name=name, email=email)
 
     def _refund_file_links(self) -> list[Action]:
         """Return a link to the page of bank refunds, if the order uses bank transfer and is in euros."""
-        payment = self._payment
-        methods = {payment.method, *(money.source for money in payment.money or ())}
-        if "transfer" not in methods or payment.currency != _SEPA_CURRENCY:
+        balance = self._balance
+        methods = {balance.method, *(payment.source for payment in balance.money or ())}
+        if "transfer" not in methods or balance.currency != _SEPA_CURRENCY:
             return []
         href = f"/console/events/{self._order.event.id}/payments/refunds"
         return [Action(self._words["bank_file"], href, dialog=False)]
 
     def _is_payment_expected(self) -> bool:
         """Whether the amount due is expected by now. Payment at the door counts only after the event."""
-        payment = self._payment
-        if payment.method == "at_door":
+        balance = self._balance
+        if balance.method == "at_door":
             return (
                 datetime.fromisoformat(self._order.event.end_time).timestamp() * 1000
                 <= self._visitor.fmt.now_ms
             )
-        is_pending = bool(payment.paid_minor) or self._order.registration.status == "held"
-        return payment.method == "transfer" or (payment.method == "online" and is_pending)
+        # An online payment is expected if a part has arrived, or while the tickets are held for it.
+        is_pending = bool(balance.paid_minor) or self._order.registration.status == "held"
+        return balance.method == "transfer" or (balance.method == "online" and is_pending)
 
     def _is_automatic(self) -> bool:
         """Return whether the payment provider can make the whole refund, and no failed refund is
         outstanding.
         """
-        sources = {money.source for money in self._payment.money or () if money.give_back_minor}
+        sources = {payment.source for payment in self._balance.money or () if payment.give_back_minor}
         return sources == {"provider"} and not self._failed_refunds(self._order.online)
 
-    def _failed_refunds(self, online: Sequence[PaymentShown]) -> list[RefundOut]:
+    def _failed_refunds(self, online_payments: Sequence[PaymentShown]) -> list[RefundOut]:
         """The order's online refunds that failed and are still owed."""
-        refunds = (refund for payment in online for refund in payment.refunds)
+        refunds = (refund for payment in online_payments for refund in payment.refunds)
         return [
             refund for refund in refunds if refund.owed and refund.registration == self._order.registration.id
         ]

@@ -1,8 +1,8 @@
 """Summary rows and dialogs for the settings that only a series (a recurring event) has.
 
-In the API, `cards` are multi-visit passes, `only_together` sells all occurrences as one course,
-`changeable_until` is the rebooking deadline in hours, and `warn` configures the warning about too few
-bookings.
+For a weekly yoga class, for example, the organizer decides here whether people book single occurrences or the
+whole course, until when they may rebook, whether a ten-visit pass is on sale, and when to be warned about too
+few bookings. The API calls a pass a `card`.
 """
 
 from __future__ import annotations
@@ -36,9 +36,11 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _REBOOKING_HOURS: Final = (2, 12, 24, 48, 72, 168)
+"""The suggested rebooking deadlines, in hours before the start."""
 _HOURS_PER_DAY: Final = 24
 _DEFAULT_WARNING_DAYS: Final = "3"
 _OPTIONS: Final = ("booking", "warning", "passes", "dissolve")
+"""The names of the dialogs, as they appear in URLs."""
 
 
 class Setting(NamedTuple):
@@ -81,8 +83,8 @@ class SeriesOptionPages:
         body = offer | {"price": price_of(fields, "price"), "ticket": fields.get("ticket") or None}
         with on_problem(_dialog, visitor, whole_series, "passes", fields):
             path = f"{whole_series.api_path}/cards"
-            sale = await visitor.api.call(CardSaleOut, "POST", path, body, key=fields.get("key", ""))
-        return visitor.redirect(whole_series.path, "card_offered" if sale.open else "card_saved")
+            pass_sale = await visitor.api.call(CardSaleOut, "POST", path, body, key=fields.get("key", ""))
+        return visitor.redirect(whole_series.path, "card_offered" if pass_sale.open else "card_saved")
 
     @console_page("GET", "/series/{series}/share", "shareSeries", Scope.READ)
     async def share(self, visitor: Visitor) -> HttpResponse:
@@ -117,25 +119,30 @@ class SeriesOptionPages:
 
 
 def options_body(fields: Fields) -> dict[str, Any]:
-    """Convert the submitted series options to a request body."""
+    """Convert the submitted options to a request body. An absent field leaves its option unchanged."""
     body: dict[str, Any] = {name: bool(fields[name]) for name in ("open", "only_together") if name in fields}
+    # The rebooking deadline. An empty field turns rebooking off.
     if (hours := fields.get("changeable_until")) is not None:
         body["changeable_until"] = parse_count(hours) if hours else None
+    # Warn if fewer than `people` have booked `days` before an occurrence. An empty `people` turns this off.
     if (people := fields.get("people")) is not None:
         days = parse_count(fields.get("days", "").strip() or _DEFAULT_WARNING_DAYS)
         body["warn"] = {"people": parse_count(people), "days": days} if people.strip() else None
     return body
 
 
-async def settings_of(visitor: Visitor, whole_series: WholeSeries, sale: CardSaleOut) -> list[Setting]:
+async def settings_of(visitor: Visitor, whole_series: WholeSeries, pass_sale: CardSaleOut) -> list[Setting]:
     """Return the summary rows of the settings that apply to all occurrences."""
     series, words, fmt = whole_series.series, visitor.text["series"], visitor.fmt
     settings = [
         Setting(words["repeats"], whole_series.describe(visitor.language), f"{whole_series.path}/calendar")
     ]
+    # `model` is the occurrence whose time and prices stand for the series. It is None if no occurrence can
+    # still be edited.
     if whole_series.model is None:
         return settings
     options_path = f"{whole_series.path}/options"
+    # An event's pages edit the whole series when they are given the series' id.
     event_pages_path = f"/console/events/{series.id}"
     hours = fmt.hours(whole_series.model.starts_at, whole_series.model.ends_at, series.time_zone)
     warn = series.warn
@@ -144,30 +151,39 @@ async def settings_of(visitor: Visitor, whole_series: WholeSeries, sale: CardSal
         Setting(
             words["price"], await _prices(visitor, whole_series), f"{event_pages_path}/tickets", dialog=False
         ),
-        Setting(words["booking"], _booking(visitor, series), f"{options_path}/booking"),
+        Setting(words["booking"], _describe_booking_rules(visitor, series), f"{options_path}/booking"),
         Setting(
             words["warning"],
             words["warns"].format(people=warn.people, count=warn.days) if warn else words["off"],
             f"{options_path}/warning",
         ),
     ]
-    # `sale.event` is the event that sells the series' passes, if any. The row goes below the price.
-    if sale.event or not series.only_together:
-        offers = ", ".join(_pass_offers(visitor, whole_series, sale))
+    # Passes are sold through an event of their own. A course has no passes, so it gets this row only if that
+    # event already exists. Index 3 is just below the price.
+    if pass_sale.event or not series.only_together:
+        offers = ", ".join(_pass_offers(visitor, whole_series, pass_sale))
         settings.insert(3, Setting(words["passes"], offers or words["no_passes"], f"{options_path}/passes"))
     return settings
 
 
 async def _prices(visitor: Visitor, whole_series: WholeSeries) -> str:
+    """List the prices of one occurrence, or the totals of a course, whose occurrences sell
+    `only_together`.
+    """
     if whole_series.series.only_together:
         course = list((await events_of_course(visitor, whole_series.series.id)).values())
         if course and (totals := prices_for(visitor, course)):
             return ", ".join(totals)
-    prices = sorted({(ticket.price.amount_minor, ticket.price.currency) for ticket in _tickets(whole_series)})
+    prices = sorted(
+        {
+            (ticket_type.price.amount_minor, ticket_type.price.currency)
+            for ticket_type in _admission_types(whole_series)
+        }
+    )
     return " · ".join(visitor.fmt.price(*price) for price in prices)
 
 
-def _booking(visitor: Visitor, series: SeriesOut) -> str:
+def _describe_booking_rules(visitor: Visitor, series: SeriesOut) -> str:
     words = visitor.text["series"]
     if series.only_together:
         return str(words["as_course"])
@@ -183,21 +199,22 @@ def _deadline(visitor: Visitor, hours: int) -> str:
     return str(words["hours_before"].format(count=hours))
 
 
-def _tickets(whole_series: WholeSeries) -> list[CategoryOut]:
+def _admission_types(whole_series: WholeSeries) -> list[CategoryOut]:
+    """Return the ticket types that admit people, unlike add-ons and donations."""
     return (
-        [ticket for ticket in whole_series.model.categories if ticket.is_for_people]
+        [ticket_type for ticket_type in whole_series.model.categories if ticket_type.is_for_people]
         if whole_series.model
         else []
     )
 
 
-def _title(visitor: Visitor, ticket: CategoryOut) -> str:
-    return Text(**msgspec.structs.asdict(ticket.title)).best(visitor.language)
+def _title(visitor: Visitor, ticket_type: CategoryOut) -> str:
+    return Text(**msgspec.structs.asdict(ticket_type.title)).best(visitor.language)
 
 
-def _pass_offers(visitor: Visitor, whole_series: WholeSeries, sale: CardSaleOut) -> Iterator[str]:
-    titles = {ticket.key: _title(visitor, ticket) for ticket in _tickets(whole_series)}
-    for offer in sale.offers:
+def _pass_offers(visitor: Visitor, whole_series: WholeSeries, pass_sale: CardSaleOut) -> Iterator[str]:
+    titles = {ticket_type.key: _title(visitor, ticket_type) for ticket_type in _admission_types(whole_series)}
+    for offer in pass_sale.offers:
         price = visitor.fmt.price(offer.price.amount_minor, offer.price.currency)
         text = visitor.text["series"]["pass_offer"].format(count=offer.visits, price=price)
         yield f"{text} ({titles[offer.ticket]})" if len(titles) > 1 and offer.ticket in titles else text
@@ -210,12 +227,14 @@ def _fields_of(series: SeriesOut) -> Fields:
         "changeable_until": "" if series.changeable_until is None else str(series.changeable_until),
         "people": str(series.warn.people) if series.warn else "",
         "days": str(series.warn.days) if series.warn else _DEFAULT_WARNING_DAYS,
+        # The suggestion for a new pass.
         "visits": "10",
         "months": "12",
     }
 
 
 def _faults(visitor: Visitor, problem: Problem | None) -> dict[str, str]:
+    """Return the API's errors by form field: `/warn/days` becomes `days`, `/price/amount_minor` `price`."""
     faults = visitor.faults(problem)
     return {
         pointer.removeprefix("/warn").strip("/").partition("/")[0]: text for pointer, text in faults.items()
@@ -228,21 +247,25 @@ async def _dialog(
     if option not in _OPTIONS:
         raise Problem("not_found")
     series = whole_series.series
-    tickets = _tickets(whole_series)
-    sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
-    current = () if series.changeable_until is None else (series.changeable_until,)
-    hours = sorted({*_REBOOKING_HOURS, *current})
+    ticket_types = _admission_types(whole_series)
+    pass_sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
+    current_hours = () if series.changeable_until is None else (series.changeable_until,)
+    hours = sorted({*_REBOOKING_HOURS, *current_hours})
     return visitor.page(
         "series_option.html",
         problem,
         option=option,
         back=whole_series.path,
         series=series,
-        sale=sale,
-        offers=list(zip(_pass_offers(visitor, whole_series, sale), sale.offers, strict=True)),
+        sale=pass_sale,
+        offers=list(zip(_pass_offers(visitor, whole_series, pass_sale), pass_sale.offers, strict=True)),
         # A course has no passes, because its occurrences cannot be booked separately.
-        tickets=[(ticket.key, _title(visitor, ticket)) for ticket in tickets if not series.only_together],
-        currency=tickets[0].price.currency if tickets else "",
+        tickets=[
+            (ticket_type.key, _title(visitor, ticket_type))
+            for ticket_type in ticket_types
+            if not series.only_together
+        ],
+        currency=ticket_types[0].price.currency if ticket_types else "",
         deadlines=[(number, _deadline(visitor, number)) for number in hours],
         fields=fields,
         faults=_faults(visitor, problem),

@@ -1,9 +1,11 @@
-"""Converts between a series' recurrence and its form: how it repeats, until when, and a checkbox per
-occurrence.
+"""Converts between the schedule of a recurring event (`Recurrence`) and the form that edits it.
 
-A recurrence consists of an iCalendar RRULE, additional dates (`further`) and excluded dates (`without`). As
-in the API, the rule's COUNT includes the first occurrence. Saving the form changes only what the organizer
-edited.
+The organizer chooses, say, "weekly on Tuesday, 10 times", which becomes the iCalendar rule
+`FREQ=WEEKLY;BYDAY=TU;COUNT=10`. The form then shows a checkbox for each upcoming occurrence. Unticking one
+excludes it (`Recurrence.without`), and entering another date adds it (`Recurrence.further`).
+
+The API accepts rules that the form cannot express, so saving changes only what the organizer edited. Start
+times are local ISO strings, which sort chronologically.
 """
 
 from __future__ import annotations
@@ -46,11 +48,14 @@ _FEBRUARY: Final = 2
 
 
 class RecurrencePlan(NamedTuple):
-    """A parsed form: the request body, (start, is_ticked) for upcoming occurrences, and error messages."""
+    """The schedule that would result from saving the form."""
 
     body: dict[str, Any]
+    """The API request that saves the schedule."""
     dates: list[tuple[str, bool]]
+    """The start of each upcoming occurrence, and whether its checkbox is ticked."""
     faults: list[str]
+    """Error messages."""
 
 
 def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
@@ -69,6 +74,7 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
     positions = [str(position) for position in _POSITIONS if fields.get(f"position.{position}")]
     nth_weekdays = ",".join(position + day for position in positions or [str(nth)] for day in weekdays)
     set_positions = ",".join(positions) or "1"
+    # Days of the month, typed as "1, 15, -1", where -1 is the last day.
     day_numbers = re.findall(r"(?<!\d)-1\b|\d+", fields.get("day_numbers", "")) or [str(starts.day)]
     days_from_28th = ",".join(map(str, range(SHORTEST_MONTH_DAYS, starts.day + 1)))
     monthly = "FREQ=MONTHLY"
@@ -103,23 +109,25 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
     return {name: rule for name, rule in rules.items() if rule}
 
 
-def choice_labels(calendar: Recurrence, zone: str, words: Mapping[str, str], language: str) -> dict[str, str]:
+def choice_labels(
+    recurrence: Recurrence, zone: str, words: Mapping[str, str], language: str
+) -> dict[str, str]:
     """Return the labels of the recurrence choices, starting with the current rule if no choice matches it."""
-    is_kept = fields_of(calendar, zone)["repeat"] == _KEEP_STORED_RULE
-    labels = {_KEEP_STORED_RULE: describe_recurrence(calendar, language)} if is_kept else {}
-    for name, rule in _choices({}, datetime.fromisoformat(calendar.starts)).items():
-        labels[name] = words.get(name) or describe_recurrence(Recurrence(calendar.starts, rule), language)
+    is_kept = fields_of(recurrence, zone)["repeat"] == _KEEP_STORED_RULE
+    labels = {_KEEP_STORED_RULE: describe_recurrence(recurrence, language)} if is_kept else {}
+    for name, rule in _choices({}, datetime.fromisoformat(recurrence.starts)).items():
+        labels[name] = words.get(name) or describe_recurrence(Recurrence(recurrence.starts, rule), language)
     return labels | {"none": words["none"]}
 
 
 def choice_groups(
-    calendar: Recurrence, zone: str, words: Mapping[str, str], language: str
+    recurrence: Recurrence, zone: str, words: Mapping[str, str], language: str
 ) -> list[list[tuple[str, str]]]:
     """Group the repeat choices by period (day, week, month, year), with the most common choice first in
     each.
     """
     groups: dict[str, list[tuple[str, str]]] = {}
-    for name, label in choice_labels(calendar, zone, words, language).items():
+    for name, label in choice_labels(recurrence, zone, words, language).items():
         groups.setdefault("day" if name == "workdays" else name.partition("_")[0], []).append((name, label))
     groups["month"].sort(key=lambda choice: choice[0] != "month_week")
     return list(groups.values())
@@ -130,55 +138,59 @@ def position_labels(language: str) -> dict[str, str]:
     return {f"position.{position}": name_position(position, language) for position in _POSITIONS}
 
 
-def fields_of(calendar: Recurrence, zone: str) -> Fields:
-    """Convert a recurrence to form fields."""
-    starts = datetime.fromisoformat(calendar.starts)
-    parts = split_rule(calendar.rule)
-    fields = {"repeat": "none", "every": parts.get("INTERVAL", "1"), "end": "never"}
-    if "COUNT" in parts:
-        fields |= {"end": "count", "count": parts["COUNT"]}
-    elif "UNTIL" in parts:
-        until = local_until(parts["UNTIL"], zone)
+def fields_of(recurrence: Recurrence, zone: str) -> Fields:
+    """Convert a recurrence to form fields. As in the API, the rule's COUNT includes the first occurrence."""
+    starts = datetime.fromisoformat(recurrence.starts)
+    rule_parts = split_rule(recurrence.rule)
+    fields = {"repeat": "none", "every": rule_parts.get("INTERVAL", "1"), "end": "never"}
+    if "COUNT" in rule_parts:
+        fields |= {"end": "count", "count": rule_parts["COUNT"]}
+    elif "UNTIL" in rule_parts:
+        until = local_until(rule_parts["UNTIL"], zone)
         # If the rule ends before that day's start time, the previous day is the last one.
         last_day = until.date() - timedelta(days=until.time() < starts.time())
         fields |= {"end": "until", "until": last_day.isoformat()}
-    if not parts:
+    if not rule_parts:
         return fields | {f"day.{WEEKDAY_CODES[starts.weekday()]}": "1"}
-    pattern = pattern_of(parts, starts)
+    pattern = pattern_of(rule_parts, starts)
     for position, day in pattern.weekdays or [(0, starts.weekday())]:
         fields[f"day.{WEEKDAY_CODES[day]}"] = "1"
         fields |= {f"position.{number}": "1" for number in (position, *pattern.positions) if number}
-    if "BYMONTHDAY" in parts and not pattern.positions:
-        fields["day_numbers"] = parts["BYMONTHDAY"].replace(",", ", ")
+    if "BYMONTHDAY" in rule_parts and not pattern.positions:
+        fields["day_numbers"] = rule_parts["BYMONTHDAY"].replace(",", ", ")
+    # Select the choice that repeats on the same days as the rule, however the rule is spelled.
     choices = _choices(fields, starts).items()
     matching = (name for name, rule in choices if pattern_of(split_rule(rule), starts) == pattern)
     return fields | {"repeat": next(matching, _KEEP_STORED_RULE)}
 
 
-def rule_of(fields: Fields, calendar: Recurrence, zone: str) -> str:
+def rule_of(fields: Fields, stored: Recurrence, zone: str) -> str:
     """Build the form's recurrence rule; empty if it only lists single dates.
 
     The days, interval and end of the stored rule each keep their spelling unless the form changes them.
     """
-    starts = datetime.fromisoformat(calendar.starts)
-    stored_fields = fields_of(calendar, zone)
-    parts = split_rule(calendar.rule)
+    starts = datetime.fromisoformat(stored.starts)
+    stored_fields = fields_of(stored, zone)
+    rule_parts = split_rule(stored.rule)
     repeat = fields.get("repeat", "")
     chosen_rule = _choices(fields, starts).get(repeat)
-    if not chosen_rule and (repeat != _KEEP_STORED_RULE or not parts):
+    if not chosen_rule and (repeat != _KEEP_STORED_RULE or not rule_parts):
         return ""
+    # Another choice replaces the parts that select days (FREQ, BY…), but keeps the interval and the end.
     if chosen_rule and chosen_rule != _choices(stored_fields, starts).get(stored_fields["repeat"]):
-        parts = split_rule(chosen_rule) | {
-            name: parts[name] for name in parts if not name.startswith(("FREQ", "BY"))
+        rule_parts = split_rule(chosen_rule) | {
+            name: rule_parts[name] for name in rule_parts if not name.startswith(("FREQ", "BY"))
         }
     interval = fields.get("every", stored_fields["every"]).strip() or "1"
     if interval != stored_fields["every"]:
-        parts["INTERVAL"] = interval
-        if parts["FREQ"] == "DAILY" and "BYDAY" in parts:  # the form shows it as weekly
-            parts["FREQ"] = "WEEKLY"
+        rule_parts["INTERVAL"] = interval
+        if rule_parts["FREQ"] == "DAILY" and "BYDAY" in rule_parts:  # the form shows it as weekly
+            rule_parts["FREQ"] = "WEEKLY"
     if "end" in fields and _end_of(fields) != _end_of(stored_fields):
-        parts = {name: value for name, value in parts.items() if name not in END_PARTS} | _end_of(fields)
-    return join_rule(parts)
+        rule_parts = {name: value for name, value in rule_parts.items() if name not in END_PARTS} | _end_of(
+            fields
+        )
+    return join_rule(rule_parts)
 
 
 def _end_of(fields: Fields) -> dict[str, str]:
@@ -190,46 +202,46 @@ def _end_of(fields: Fields) -> dict[str, str]:
 
 
 def plan_recurrence(
-    fields: Fields, calendar: Recurrence, zone: str, now: datetime, words: Mapping[str, str], moved: timedelta
+    fields: Fields, stored: Recurrence, zone: str, now: datetime, words: Mapping[str, str], moved: timedelta
 ) -> RecurrencePlan:
-    """Apply the form to the stored recurrence `calendar`. `now` is the local time.
+    """Apply the form to the stored recurrence. `now` is the local time.
 
     `moved` is the offset by which the whole series was rescheduled. It is added to each new occurrence, so it
-    is subtracted from a date that the organizer enters. The form field `for` holds the rule for which the
-    checkboxes were displayed.
+    is subtracted from a date that the organizer enters: after a move by one hour, 19:00 is stored as 18:00.
     """
-    rule = rule_of(fields, calendar, zone)
-    rule_starts = _upcoming(Recurrence(calendar.starts, rule), zone, now)
+    rule = rule_of(fields, stored, zone)
+    rule_starts = _upcoming(Recurrence(stored.starts, rule), zone, now)
     ticked_by_start = {
         name.removeprefix(_CHECKBOX_PREFIX): bool(ticked)
         for name, ticked in fields.items()
         if name.startswith(_CHECKBOX_PREFIX)
         and name.removeprefix(_CHECKBOX_PREFIX) > f"{now:{LOCAL_TIME_FORMAT}}"
     }
-    displayed_rule_starts = _upcoming(
-        Recurrence(calendar.starts, fields.get("for", calendar.rule)), zone, now
-    )
+    # The checkboxes were displayed for the rule in the field `for`, which the organizer may have changed
+    # since. Only ticked dates outside that rule were added by hand. Otherwise, a change from Tuesdays to
+    # Fridays would keep all the ticked Tuesdays.
+    displayed_rule_starts = _upcoming(Recurrence(stored.starts, fields.get("for", stored.rule)), zone, now)
     added = [
         at for at, ticked in ticked_by_start.items() if ticked and at not in (displayed_rule_starts or ())
     ]
-    if start := parse_local_time(fields.get("add", "")):
+    if entered_start := parse_local_time(fields.get("add", "")):
         with suppress(OverflowError):  # a mistyped year, such as 1, can overflow
-            added.append(f"{start - moved:{LOCAL_TIME_FORMAT}}")
+            added.append(f"{entered_start - moved:{LOCAL_TIME_FORMAT}}")
             ticked_by_start[added[-1]] = True
     additional_starts = tuple(
-        dict.fromkeys([*calendar.further, *(at for at in added if at not in (rule_starts or ()))])
+        dict.fromkeys([*stored.further, *(at for at in added if at not in (rule_starts or ()))])
     )
-    all_starts = _upcoming(Recurrence(calendar.starts, rule, additional_starts), zone, now)
+    all_starts = _upcoming(Recurrence(stored.starts, rule, additional_starts), zone, now)
     if all_starts is None:
         return RecurrencePlan({"rule": rule}, [], [words["no_rule"]])
-    stored_exclusions = read_recurrence(calendar, zone, stored_exceptions=calendar.without).without
+    stored_exclusions = read_recurrence(stored, zone, stored_exceptions=stored.without).without
     dates = [
         (at, ticked_by_start.get(at, not is_excluded(datetime.fromisoformat(at), stored_exclusions)))
         for at in sorted(all_starts)
     ]
     # An exclusion is either a start time or a whole day (`at[:10]`). Ticking a date removes both.
     included = {name for at, ticked in dates if ticked for name in (at, at[:10])}
-    exclusions = [exception for exception in stored_exclusions if exception not in included]
+    exclusions = [exclusion for exclusion in stored_exclusions if exclusion not in included]
     exclusions += [
         at for at, ticked in dates if not ticked and not is_excluded(datetime.fromisoformat(at), exclusions)
     ]
@@ -238,8 +250,8 @@ def plan_recurrence(
 
 def _upcoming(recurrence: Recurrence, zone: str, now: datetime) -> set[str] | None:
     """The upcoming times of a recurrence; None if it is invalid."""
-    calendar = read_recurrence(recurrence, zone)
-    if any(validate_recurrence(calendar, zone)):
+    normalized = read_recurrence(recurrence, zone)
+    if any(validate_recurrence(normalized, zone)):
         return None
-    starts = expand_recurrence(calendar, zone, now, limits.SERIES_AHEAD_DAYS)
+    starts = expand_recurrence(normalized, zone, now, limits.SERIES_AHEAD_DAYS)
     return {f"{start:{LOCAL_TIME_FORMAT}}" for start in starts}

@@ -1,8 +1,11 @@
-"""The dialogs that turn an event into a recurring series, change its recurrence, and add an occurrence
-(`date`).
+"""The dialogs that turn an event into a series, change how a series repeats, and add an occurrence.
 
-The same form also plans the days of a single multi-day event. It always previews the resulting dates before
-it saves them.
+Saving takes two steps. The organizer submits a rule such as "weekly, 10 times", and gets the form back with a
+checkbox for each resulting occurrence. Only a rule that has been previewed in this way is saved. The same
+form also plans the days of a single multi-day event.
+
+An occurrence is identified by the start that the rule gave it (`planned_at`, a local ISO time), even if it
+has since been moved.
 """
 
 from __future__ import annotations
@@ -69,6 +72,7 @@ class _FormSubject:
 
     @property
     def moved_by(self) -> timedelta:
+        """The offset by which the whole series was rescheduled from its planned times."""
         return timedelta(minutes=self.series.moved_minutes if self.series else 0)
 
     def plan(self, visitor: Visitor, fields: Fields) -> RecurrencePlan:
@@ -89,12 +93,18 @@ class _FormSubject:
 
     @property
     def booked_starts(self) -> set[str]:
-        """The planned start times of the upcoming occurrences for which people have tickets."""
+        """The planned starts of the upcoming occurrences for which people have tickets.
+
+        Occurrences that were already removed from the schedule (`extra`) do not count.
+        """
         now = f"{self.now:{LOCAL_TIME_FORMAT}}"
         return {
             planned_at
-            for planned_at, date in self.occurrences.items()
-            if planned_at > now and date.taken and not date.extra and not self.is_cancelled(planned_at)
+            for planned_at, occurrence in self.occurrences.items()
+            if planned_at > now
+            and occurrence.taken
+            and not occurrence.extra
+            and not self.is_cancelled(planned_at)
         }
 
     @property
@@ -138,10 +148,12 @@ class RecurrencePages:
         if not 0 < len(starts) <= limits.EVENT_DAYS_MAX:
             too_many = visitor.text["days"]["too_many"].format(most=limits.EVENT_DAYS_MAX)
             return await _form(visitor, subject, fields, fault=too_many if starts else words["no_dates"])
-        first = event.days[0] if event.days else event
-        length = datetime.fromisoformat(first.ends_at) - datetime.fromisoformat(first.starts_at)
-        length = length % _DAY or _DAY  # the entered end may be on the course's last day
-        days = [DayIn(*existing_times(start, start + length, subject.zone)) for start in starts]
+        first_day = event.days[0] if event.days else event
+        duration = datetime.fromisoformat(first_day.ends_at) - datetime.fromisoformat(first_day.starts_at)
+        # The event's end may be on its last day, so drop whole days: Monday 18:00 to Friday 20:00 gives two
+        # hours per day.
+        duration = duration % _DAY or _DAY
+        days = [DayIn(*existing_times(start, start + duration, subject.zone)) for start in starts]
         try:
             await visitor.api.patch(f"/v1/events/{event.id}", {"days": days}, key=fields.get("key", ""))
         except Problem as problem:
@@ -159,6 +171,7 @@ class RecurrencePages:
             return await _form(visitor, subject, fields)
         if plan.dates and not any(ticked for _, ticked in plan.dates):  # the event would be deleted
             return await _form(visitor, subject, fields, fault=visitor.text["series"]["no_dates"])
+        # The form has a field for the text of each of the event's access codes.
         codes = {code.id: fields.get(f"code.{code.id}", "") for code in event.access_codes or ()}
         body = plan.body | options_body(fields) | {"event": event.id, "codes": codes}
         try:
@@ -219,9 +232,9 @@ def _weekly(subject: _FormSubject, count: int) -> Fields:
 
 def _series_subject(whole_series: WholeSeries) -> _FormSubject:
     series = whole_series.series
-    known = {date.planned_at: date for date in whole_series.upcoming}
+    occurrences = {occurrence.planned_at: occurrence for occurrence in whole_series.upcoming}
     now = datetime.fromisoformat(whole_series.now)
-    return _FormSubject(recurrence_of(series), series.time_zone, now, known, series=series)
+    return _FormSubject(recurrence_of(series), series.time_zone, now, occurrences, series=series)
 
 
 def _is_confirmed(fields: Fields, plan: RecurrencePlan) -> bool:
@@ -250,12 +263,13 @@ def _date_form(
 async def _form(
     visitor: Visitor, subject: _FormSubject, fields: Fields, problem: Problem | None = None, fault: str = ""
 ) -> HttpResponse:
+    """Render the recurrence form with a preview of the occurrences that `fields` would produce."""
     plan = subject.plan(visitor, fields)
     words = visitor.text["series"]
     ticked_starts = [
         planned_at for planned_at, ticked in plan.dates if ticked and not subject.is_cancelled(planned_at)
     ]
-    course = await _course_events(visitor, subject, ticked_starts)
+    course_events = await _course_events(visitor, subject, ticked_starts)
     faults = visitor.faults(problem)
     is_endless = fields.get("end") == "never" and fields.get("repeat") != "none"
     create_label = words["create"] if is_endless or len(ticked_starts) <= 1 else words["create_dates"]
@@ -286,10 +300,12 @@ async def _form(
         submit=words["save"]
         if subject.series or subject.is_for_days
         else create_label.format(count=len(ticked_starts)),
+        # Warn if the change removes an occurrence for which people have tickets.
         removes_booked=not plan.faults and not subject.booked_starts <= set(ticked_starts),
+        # Warn if it adds occurrences to a course, because existing tickets do not include them.
         not_in_course=subject.is_booked_course
         and any(planned_at not in subject.occurrences for planned_at in ticked_starts),
-        course=prices_for(visitor, course) if len(course) > 1 else [],
+        course=prices_for(visitor, course_events) if len(course_events) > 1 else [],
         groups=choice_groups(subject.recurrence, subject.zone, words, visitor.language),
         positions=position_labels(visitor.language),
         key=fields.get("key") or visitor.new_key(),
@@ -308,7 +324,11 @@ def _outline(visitor: Visitor, subject: _FormSubject, ticked_starts: list[str]) 
 
 
 async def _course_events(visitor: Visitor, subject: _FormSubject, ticked_starts: list[str]) -> list[EventOut]:
-    """Return the course's events after the change, using the last event as a stand-in for new dates."""
+    """Return the occurrences that a course would have after the change, to preview its total price.
+
+    New occurrences do not exist yet, so the last existing one stands in for them. The list is empty unless
+    the series is sold as a course.
+    """
     series = subject.series
     events = await events_of_course(visitor, series.id) if series and series.only_together else {}
     if not events:

@@ -1,7 +1,7 @@
-"""The tabs of a series (a recurring event) that list its occurrences, attendees and money.
+"""The console tabs that list the occurrences, attendees and money of a series, such as a weekly class.
 
-The ticket and settings tabs reuse the event pages (see `common.whole_series`). In the API, `dates` are
-occurrences, `cards` are multi-visit passes, and `by_hand` marks an occurrence that was edited individually.
+Each occurrence (in the API, a `date`) is an event with its own orders, so these tabs combine several events.
+Multi-visit passes (`cards`) are sold through one more event, which is not an occurrence.
 """
 
 from __future__ import annotations
@@ -76,8 +76,8 @@ class SeriesTabs:
         pass_sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
         # `model` is the occurrence whose settings represent the series.
         series, model = whole_series.series, whole_series.model
-        # Passes and rebooking do not work in test mode, and `practising` shows a notice that says so.
-        # Passes are sold through an event of their own. Dates that are sold only together cannot be rebooked.
+        # Passes and rebooking do not work with test payments, so the page warns (`practising`) if both are in
+        # use. Rebooking requires a deadline, and occurrences that are sold separately.
         has_passes_or_rebooking = bool(pass_sale.event) or (
             series.changeable_until is not None and not series.only_together
         )
@@ -102,7 +102,11 @@ class SeriesTabs:
         is_past = _is_past(whole_series, query)
         search = query.get("q", "").strip()
         page = await _dates(visitor, whole_series, is_past, _ROWS, query.get("cursor", ""))
-        booked = [item for item in page.items if item.status != "cancelled" and (item.taken or item.waiting)]
+        booked = [
+            occurrence
+            for occurrence in page.items
+            if occurrence.status != "cancelled" and (occurrence.taken or occurrence.waiting)
+        ]
         people = dict[str, PersonRow]()
         is_complete = True
         slot = query.get("slot", "")
@@ -113,8 +117,10 @@ class SeriesTabs:
                 status=_ACTIVE_STATUSES,
                 q=search,
                 slot=slot,
+                # The occurrences share one budget of orders, which bounds the size of the page.
                 limit=min(limits.PAGE_MAX_ROWS, limits.SERIES_PEOPLE_ROWS_MAX // len(booked)),
             )
+            # The API may leave `complete` unset, so only False means that the search is partial.
             is_complete = is_complete and orders.next_cursor is None and orders.complete is not False
             day = visitor.fmt.day(occurrence.starts_at, whole_series.series.time_zone, short=True)
             for order in orders.items:
@@ -138,6 +144,7 @@ class SeriesTabs:
 
     @console_page("GET", "/series/{series}/money", "seriesMoney", Scope.READ)
     async def money(self, visitor: Visitor) -> HttpResponse:
+        """Show the totals of all occurrences and passes. For a long series, `?money` requests the totals."""
         whole_series = await visitor.enter_series()
         api = visitor.api
         first_page = await api.read(
@@ -145,21 +152,25 @@ class SeriesTabs:
         )
         computes_totals = first_page.next_cursor is None or "money" in visitor.query
         pass_sale = await api.read(CardSaleOut, f"{whole_series.api_path}/cards")
-        summary = (
+        pass_summary = (
             await api.read(EventSummary, f"/v1/events/{pass_sale.event}/summary") if pass_sale.event else None
         )
-        sums = (
+        occurrence_sums = (
             (await api.read(SeriesSums, f"{whole_series.api_path}/money")).items if computes_totals else None
         )
-        pass_sums = summary.payments if summary and summary.complete else None
+        pass_sums = pass_summary.payments if pass_summary and pass_summary.complete else None
         return visitor.page(
             "series_money.html",
-            sums=_with_passes(sums, pass_sums) if sums is not None and pass_sums else sums,
+            sums=_with_passes(occurrence_sums, pass_sums)
+            if occurrence_sums is not None and pass_sums
+            else occurrence_sums,
             sale=pass_sale,
             pass_sums=pass_sums,
-            rows=[_date_row(visitor, whole_series, item) for item in whole_series.upcoming if item.taken][
-                :_ROWS
-            ],
+            rows=[
+                _date_row(visitor, whole_series, occurrence)
+                for occurrence in whole_series.upcoming
+                if occurrence.taken
+            ][:_ROWS],
         )
 
 
@@ -212,21 +223,22 @@ def _date_row(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDat
     href = f"/console/events/{occurrence.event}" if occurrence.event else ""
     # Times are ISO strings: [:10] is the date, and [11:16] the time of day.
     is_today = starts[:10] == whole_series.now[:10]
-    is_usual = whole_series.model is not None and starts[11:16] == whole_series.model.starts_at[11:16]
-    has_door = is_today and occurrence.status in ("open", "closed") and visitor.api.may(Scope.DOOR)
+    is_usual_time = whole_series.model is not None and starts[11:16] == whole_series.model.starts_at[11:16]
+    offers_check_in = is_today and occurrence.status in ("open", "closed") and visitor.api.may(Scope.DOOR)
     return DateRow(
-        occurrence,
-        visitor.text["series"]["today"] if is_today else fmt.day(starts, zone, weekday=True, short=True),
-        "" if is_usual and not is_today else fmt.time(starts, zone),
-        href,
-        f"{href}/door" if has_door else "",
-        list(_badges(visitor, whole_series, occurrence)),
-        list(_menu(visitor, whole_series, occurrence, href)) if href else [],
+        date=occurrence,
+        day=visitor.text["series"]["today"] if is_today else fmt.day(starts, zone, weekday=True, short=True),
+        time="" if is_usual_time and not is_today else fmt.time(starts, zone),
+        href=href,
+        check_in=f"{href}/door" if offers_check_in else "",
+        badges=list(_badges(visitor, whole_series, occurrence)),
+        menu=list(_menu(visitor, whole_series, occurrence, href)) if href else [],
     )
 
 
 def _badges(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateOut) -> Iterator[Badge]:
     words = visitor.text["series"]
+    # The occurrence is scheduled, but its event has not been created yet, or creating it failed.
     if occurrence.event is None:
         yield (
             Badge(words["problem"], "bad") if occurrence.problem else Badge(words[occurrence.status], "plain")
@@ -245,6 +257,7 @@ def _badges(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateO
         yield Badge(words["sold_out"], "good")
     if occurrence.event and occurrence.problem:
         yield Badge(words["update_refused"], "bad")
+    # `by_hand` marks an occurrence that was edited individually.
     if occurrence.by_hand and not whole_series.is_updating:
         yield Badge(words["by_hand" if occurrence.starts_at == occurrence.planned_at else "moved"], "plain")
 
@@ -259,6 +272,7 @@ def _menu(
         return
     yield Link(words["message"], f"{href}/messages/new", "mail")
     yield Link(words["move"], f"{href}/settings/time", "calendar", dialog=True)
+    # Offer to copy this occurrence's individual edits to the later occurrences.
     if occurrence.by_hand:
         yield Link(visitor.text["later"]["change"], later_dates_url, "copy", dialog=True)
     if occurrence.status != "draft":
@@ -269,11 +283,13 @@ def _menu(
 
 
 def _add_order(people: dict[str, PersonRow], order: RegistrationOut, day: str) -> None:
+    """Add an order to its buyer's row. Orders share a row if they have the same e-mail address and name."""
     if not order.contact:  # erased
         return
     name, email = order.contact.name, order.contact.email
     person = people.setdefault(f"{email or order.id} {name}".casefold(), PersonRow(name, email))
     person.dates.append(Link(day, f"/console/events/{order.event}/people/{order.id}"))
     balance = order.payment if order.status != "waitlisted" else None
+    # A row shows one sum, so amounts in a second currency are left out.
     if balance and balance.due_minor > 0 and person.currency in ("", balance.currency):
         person.due_minor, person.currency = person.due_minor + balance.due_minor, balance.currency

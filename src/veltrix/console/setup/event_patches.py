@@ -1,6 +1,8 @@
-"""Converts an event to settings form fields, and submitted fields to a merge patch.
+"""Converts between an event's JSON and the fields of the console's settings forms.
 
-The API replaces lists as a whole, so a patch resends unchanged entries.
+`fields_of` flattens the event into strings: `{"waitlist": {"size": 20}}` becomes the field `waitlist=20`.
+`patch_of` converts the edited fields into a JSON merge patch for the API. Such a patch replaces lists as a
+whole, so it resends a list's unchanged entries.
 """
 
 from __future__ import annotations
@@ -51,12 +53,13 @@ class Patch(NamedTuple):
 def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> Fields:
     """Return the form fields for the event's current settings."""
     zone = event["time_zone"]
-    window = event["windows"][0] if event["windows"] else {"opens_at": None, "closes_at": None}
+    sale_period = event["windows"][0] if event["windows"] else {"opens_at": None, "closes_at": None}
     payment = event["payment"] or {"at_door": False, "transfer": None, "online": None}
     transfer = payment["transfer"] or {}
     draw = event.get("draw") or {}
     reminders = limits.REMINDERS_DEFAULT_H if event["reminders"] is None else event["reminders"]
     return {
+        # `SETTINGS` are the plain switches and numbers, which have the same name in the form and the API.
         **{name: _setting_text(event[name]) for name in SETTINGS},
         "title": default_text(event["title"]),
         "description": default_text(event["description"]),
@@ -69,9 +72,10 @@ def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> F
             f"language.{language}": _checkbox_value(language in (event["languages"] or organizer_languages))
             for language in LANGUAGES
         },
-        "opens": _format_local_time(window["opens_at"], zone),
-        "closes": _format_local_time(window["closes_at"], zone),
+        "opens": _format_local_time(sale_period["opens_at"], zone),
+        "closes": _format_local_time(sale_period["closes_at"], zone),
         "waitlist": str(event["waitlist"]["size"]) if event["waitlist"] else "",
+        # A draw allocates the tickets by lottery, optionally using a public randomness beacon.
         "draw": _checkbox_value(bool(draw)),
         "draw_closes": _format_local_time(draw.get("closes_at"), zone),
         "draw_beacon": _checkbox_value(draw.get("beacon", True)),
@@ -91,6 +95,7 @@ def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> F
         **{name: str(transfer.get(name, "")) for name in ("account_holder", "iban", "bic")},
         "days": str((transfer or _TRANSFER_DEFAULTS)["days"]),
         **{f"{REMINDER_PREFIX}{hours}": "1" for hours in reminders},
+        # Whether attendees' answers are deleted `kept_days` after the event.
         "delete": _checkbox_value(event["answers_kept_days"] is not None),
         "kept_days": str(event["answers_kept_days"] or _DEFAULT_RETENTION_DAYS),
         **programme_rows.fields_of(event["programme"]),
@@ -99,10 +104,15 @@ def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> F
 
 
 def patch_of(fields: Fields, event: _EventJson, organizer_languages: tuple[str, ...]) -> Patch:
-    """Return a patch with only the changed settings."""
+    """Return a patch with only the changed settings.
+
+    The form loses details, such as seconds, so comparing with the event itself would find false changes. The
+    baseline is therefore what an untouched form would have submitted.
+    """
     submitted = _parse_all(fields, event)
-    unchanged = _parse_all(fields_of(event, organizer_languages), event).body
-    changes = {name: value for name, value in submitted.body.items() if unchanged.get(name, ...) != value}
+    baseline = _parse_all(fields_of(event, organizer_languages), event).body
+    # The default `...` differs from every value, including None.
+    changes = {name: value for name, value in submitted.body.items() if baseline.get(name, ...) != value}
     return Patch(changes, submitted.field_by_pointer)
 
 
@@ -129,7 +139,8 @@ def _parse_details(fields: Fields, event: _EventJson) -> Patch:
     names = ("title", "description", "venue")
     texts = {name: edited_text(event[name], fields.get(name, ""), event) for name in names}
     for name, text in texts.items():
-        if text and event[name]:  # a merge patch removes what is null
+        # A merge patch keeps omitted keys, so dropped translations must be sent as null.
+        if text and event[name]:
             text["values"] = dict.fromkeys(event[name]["values"]) | text["values"]
     body = texts | {"time_zone": fields.get("time_zone", ""), **_parse_times(fields, event)}
     body["join_url"] = fields.get("join_url", "").strip() or None
@@ -143,6 +154,7 @@ def _parse_times(fields: Fields, event: _EventJson) -> dict[str, str]:
     If only the start was edited and is now at or after the end, keep the duration.
     """
     times = parse_start_and_end(fields)
+    # Invalid times are passed on for the API to report.
     with suppress(ValueError, OverflowError, TypeError):
         start, end = map(datetime.fromisoformat, (times["starts_at"], times["ends_at"]))
         if not event["days"] and start >= end == datetime.fromisoformat(event["ends_at"]):
@@ -154,14 +166,19 @@ def _parse_times(fields: Fields, event: _EventJson) -> dict[str, str]:
 def _parse_rules(fields: Fields, event: _EventJson) -> Patch:
     """Parse the sale period, waitlist, refund steps, reminders and answer retention."""
     zone = event["time_zone"]
-    size = fields.get("waitlist", "").strip()
-    window = {
+    waitlist_size = fields.get("waitlist", "").strip()
+    sale_period = {
         "opens_at": typed_instant(fields.get("opens", ""), zone),
         "closes_at": typed_instant(fields.get("closes", ""), zone),
     }
-    waitlist = (event["waitlist"] or {}) | {"size": parse_count(size)} if size and size != "0" else None
+    waitlist = (
+        (event["waitlist"] or {}) | {"size": parse_count(waitlist_size)}
+        if waitlist_size and waitlist_size != "0"
+        else None
+    )
     body: dict[str, Any] = {
-        "windows": [*([window] if any(window.values()) else []), *event["windows"][1:]],
+        # The form edits only the first sale period. Any further ones are kept.
+        "windows": [*([sale_period] if any(sale_period.values()) else []), *event["windows"][1:]],
         "waitlist": waitlist,
         "refund_steps": refund_steps(fields),
         "reminders": [
@@ -235,6 +252,7 @@ def _parse_counts(fields: Fields, defaults: Mapping[str, int]) -> dict[str, Any]
 
 
 def _setting_text(value: int | None) -> str:
+    """Format a number or a switch. True becomes "1" and False is empty, whereas the number 0 stays "0"."""
     return "" if value is None or value is False else str(int(value))
 
 

@@ -1,7 +1,7 @@
-"""Formats changed event settings as old and new values for the console's confirmation pages.
+"""Formats changed event settings for confirmation pages, such as "Regular: €10" → "Regular: €12".
 
-The values come from a merge patch, or from comparing an occurrence (one event of a series) with the later
-occurrences. In the API's JSON, `categories` are the ticket types and `pools` are their capacity limits.
+The console shows these before it saves an edit, and before it copies the settings of one occurrence of a
+recurring event to the later occurrences. Events and their values are the API's JSON.
 """
 
 from __future__ import annotations
@@ -21,20 +21,22 @@ _HOURS_PER_DAY: Final = 24
 
 
 class FieldChange(NamedTuple):
-    """The formatted old (`before`) and new (`now`) value of an API field.
-
-    If both values format alike, `before` is empty and `now` only says that the value differs.
-    """
+    """The formatted old and new value of an API field."""
 
     name: str
     before: str
+    """The old value; empty if both values format alike."""
     now: str
+    """The new value or, if both values format alike, a text that only says that they differ."""
 
 
 def diff_with_later_occurrences(
     visitor: Visitor, event: Mapping[str, Any], preview: Mapping[str, Any]
 ) -> list[FieldChange]:
-    """Return the fields in which an event differs from later occurrences, according to the API's preview."""
+    """Return what would change in the later occurrences if they took over the settings of `event`.
+
+    The API's `preview` names the differing `fields`, and has the later occurrences' values in `before`.
+    """
     formatter = _ValueFormatter(visitor, event)
     changes = []
     for name in preview["fields"]:
@@ -52,6 +54,7 @@ def describe_patch(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[st
     formatter = _ValueFormatter(visitor, event)
     patched = merge_patch(event, patch)
     changes = []
+    # Only fields that have a translated label can be shown.
     for name in visitor.text["later"]["fields"]:
         old, new = event.get(name), patched.get(name)
         if (old_text := formatter.format_value(name, old, new)) != (
@@ -70,8 +73,12 @@ class _ValueFormatter:
         self._zone: str = event["time_zone"]
         self.words: Mapping[str, str] = visitor.text["later"]
 
-    def format_value(self, name: str, value: Any, other: Any) -> str:
-        """Format a value. Of lists and translations, only the parts that differ from `other` are included."""
+    def format_value(self, name: str, value: Any, counterpart: Any) -> str:
+        """Format one side of a change to the field `name`. `counterpart` is the other side.
+
+        List items and translations that both sides share are left out, so a new price for one of five ticket
+        types shows only that type.
+        """
         # The cancellation deadline and the reminders are given in hours before the start.
         if name in ("returning_until", "reminders"):
             default = limits.REMINDERS_DEFAULT_H if name == "reminders" else (0,)
@@ -84,20 +91,25 @@ class _ValueFormatter:
         if name in ("starts_at", "ends_at"):
             return self._visitor.fmt.when(value, self._zone)
         if isinstance(value, dict):
-            return self._format_dict(name, value, other or {})
+            return self._format_dict(name, value, counterpart or {})
         if isinstance(value, list):
-            differing_items = [item for item in value if item not in (other or ())]
+            differing_items = [item for item in value if item not in (counterpart or ())]
             return ", ".join(self._format_items(name, differing_items)) or _EMPTY_VALUE
         return str(value)
 
-    def _format_dict(self, name: str, value: Mapping[str, Any], other: Mapping[str, Any]) -> str:
+    def _format_dict(self, name: str, value: Mapping[str, Any], counterpart: Mapping[str, Any]) -> str:
+        # A translated text, such as {"values": {"en": "Hall", "de": "Saal"}}.
         if "values" in value:
-            other_values = other.get("values", {})
-            return " / ".join(text for tag, text in value["values"].items() if text != other_values.get(tag))
+            counterpart_translations = counterpart.get("values", {})
+            return " / ".join(
+                text
+                for language, text in value["values"].items()
+                if text != counterpart_translations.get(language)
+            )
         if name == "payment":
             return ", ".join(self._payment_methods(value))
         if name == "form":
-            return self.format_value("questions", value["questions"], other.get("questions"))
+            return self.format_value("questions", value["questions"], counterpart.get("questions"))
         # A waitlist is shown by its size.
         return str(value.get("size", ""))
 
@@ -116,7 +128,9 @@ class _ValueFormatter:
             yield words["at_door"]
 
     def _format_capacity(self, pool: Mapping[str, Any]) -> str:
-        """Format a pool's capacity, naming its ticket types if the event has several pools."""
+        """Format a pool (a capacity that ticket types share), naming its types if the event has several
+        pools.
+        """
         ticket_types = [
             ticket_type for ticket_type in self._event["categories"] if pool["key"] in ticket_type["pools"]
         ]
@@ -129,15 +143,16 @@ class _ValueFormatter:
         for item in items:
             if not isinstance(item, dict):
                 yield str(item)
-            elif name == "categories":
+            elif name == "categories":  # ticket types
                 colon = texts(self._visitor.language, "formats")["colon"]
                 yield f"{localize_text(item['title'], self._visitor)}{colon} {self._format_price(item)}"
             elif name == "pools":
                 yield self._format_capacity(item)
             elif name == "refund_steps":
+                # The share refunded until a deadline. `format_percent` takes hundredths of a percent.
                 rate = format_percent(item["percent"] * 100, self._visitor.language)
                 yield f"{rate} ({self._format_lead_time(item['hours'])})"
-            elif name == "windows":
+            elif name == "windows":  # sale periods
                 bounds = (item["opens_at"], item["closes_at"])
                 yield " – ".join(
                     self._visitor.fmt.when(instant, self._zone) if instant else "" for instant in bounds
@@ -153,12 +168,12 @@ class _ValueFormatter:
 
     def _format_price(self, ticket_type: Mapping[str, Any]) -> str:
         language = self._visitor.language
-        cost = ticket_type["price"]
-        price = self._visitor.fmt.price(cost["amount_minor"], cost["currency"])
-        if not cost["amount_minor"]:
-            return price
+        price = ticket_type["price"]
+        price_text = self._visitor.fmt.price(price["amount_minor"], price["currency"])
+        if not price["amount_minor"]:
+            return price_text
         return self.words["taxed"].format(
-            price=price, rate=format_percent(round(ticket_type["tax_percent"] * 100), language)
+            price=price_text, rate=format_percent(round(ticket_type["tax_percent"] * 100), language)
         )
 
     def _format_lead_time(self, hours: int) -> str:

@@ -1,8 +1,8 @@
-"""Converts an event's registration questions to and from the fields of the settings form.
+"""Converts the questions that an event asks at checkout between the API's JSON and the organizer's form.
 
-Each question is a numbered row of fields, such as `q2.label`. Within a row, `key` identifies an existing
-question, `place` is its sort position, `gone` deletes it, and `each` asks it once per ticket (API scope
-`seat`). `only_if` holds the key of another question, followed by the answers that reveal this question.
+The form is flat, so each question is a numbered row of fields. A third question "Diet" has the fields
+`q2.key=diet`, `q2.label=Diet`, `q2.kind=choice` and `q2.choice.vegan=Vegan`. Answers refer to the keys of
+questions and choices, so the keys stay the same when the texts are edited. A new question has no key yet.
 """
 
 from __future__ import annotations
@@ -35,12 +35,15 @@ def fields_of(questions: list[dict[str, Any]]) -> Fields:
     for row, question in enumerate(questions):
         fields |= {
             f"q{row}.key": question["key"],
+            # The sort position. Moving a question changes this field, but not the row number.
             f"q{row}.place": str(row),
             f"q{row}.label": default_text(question["label"]),
             f"q{row}.kind": question["kind"],
             f"q{row}.required": "1" if question["required"] else "",
+            # Whether to ask once per ticket ("seat") instead of once per order.
             f"q{row}.each": "1" if question["scope"] == "seat" else "",
             **{f"q{row}.choice.{key}": default_text(text) for key, text in question["choices"].items()},
+            # The ticket types for which the question is asked.
             **{f"q{row}.ticket.{key}": "1" for key in question["categories"]},
             **{
                 f"q{row}.{name}": pad_if_ambiguous(f"{question[name]:.15g}")
@@ -48,8 +51,10 @@ def fields_of(questions: list[dict[str, Any]]) -> Fields:
                 if name in question
             },
             f"q{row}.help": default_text(question.get("help")),
+            # Whether a requested file may be uploaded after checkout.
             f"q{row}.allow_later": "1" if question.get("allow_later") else "",
         }
+        # "diet vegan halal" shows this question only if "diet" was answered with one of these two choices.
         if condition := question.get("only_if"):
             fields[f"q{row}.only_if"] = " ".join((condition["question"], *condition["answers"]))
     return fields
@@ -78,21 +83,23 @@ def move_question(fields: Fields, row: int, step: int) -> Fields:
 
 def parse_questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
     """Parse the questions. Return the patch (empty if unchanged) and the field names by JSON pointer."""
-    existing_by_key = {entry["key"]: entry for entry in event["form"]["questions"]}
+    existing_by_key = {other["key"]: other for other in event["form"]["questions"]}
     parsed: list[dict[str, Any]] = []
     field_by_pointer: dict[str, str] = {}
     for row in rows_of(fields):
         label = fields[f"q{row}.label"].strip()
         existing = existing_by_key.get(fields.get(f"q{row}.key", ""))
+        # Leaving a question out deletes it. The field `gone` requests that explicitly.
         if not label or fields.get(f"q{row}.gone"):
             continue
+        # Note which field shows each of the API's validation errors.
         pointer = f"/form/questions/{len(parsed)}"
         field_by_pointer |= {pointer: f"q{row}.label", f"{pointer}/choices": f"q{row}.choices"}
         field_by_pointer |= {
             f"{pointer}/choices/{key}": f"q{row}.choice.{key}" for key in choices_of(fields, row)
         }
         field_by_pointer |= {f"{pointer}/{name}": f"q{row}.{name}" for name in _OPTIONS}
-        used_keys = {*existing_by_key, *(entry["key"] for entry in parsed)}
+        used_keys = {*existing_by_key, *(other["key"] for other in parsed)}
         kind = fields.get(f"q{row}.kind", "text")
         question = (
             (existing or {"key": unique_key(slugify(label) or "question", used_keys)})
@@ -108,7 +115,7 @@ def parse_questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str,
             | _parse_options(fields, f"q{row}.", existing or {}, event)
         )
         parsed.append({name: value for name, value in question.items() if value is not None})
-    if parsed == event["form"]["questions"] and [*existing_by_key] == [entry["key"] for entry in parsed]:
+    if parsed == event["form"]["questions"] and [*existing_by_key] == [other["key"] for other in parsed]:
         return {}, field_by_pointer
     return {"form": {"version": event["form"]["version"] + 1, "questions": parsed}}, field_by_pointer
 
@@ -120,7 +127,7 @@ def _parse_options(
     row_fields = {
         name.removeprefix(prefix): text.strip() for name, text in fields.items() if name.startswith(prefix)
     }
-    parent, _, answers = row_fields.get("only_if", "").partition(" ")
+    condition_question, _, condition_answers = row_fields.get("only_if", "").partition(" ")
     ticket_type_keys = [
         name.removeprefix("ticket.")
         for name, text in row_fields.items()
@@ -129,7 +136,10 @@ def _parse_options(
     return {
         "help": edited_text(existing.get("help"), row_fields.get("help", ""), event),
         "categories": ticket_type_keys if row_fields.get("each") else [],
-        "only_if": {"question": parent, "answers": answers.split()} if parent else None,
+        "only_if": {"question": condition_question, "answers": condition_answers.split()}
+        if condition_question
+        else None,
+        # The document that attendees download to fill in. It is not edited here.
         "blank_form": existing.get("blank_form") if row_fields.get("kind") == QuestionKind.FILE else None,
         "allow_later": True
         if row_fields.get("kind") == QuestionKind.FILE and row_fields.get("allow_later")
@@ -177,27 +187,28 @@ def _sort_position(fields: Fields, row: int) -> int:
 
 
 def _parse_choices(
-    fields: Fields, name: str, question: Mapping[str, Any] | None, event: Mapping[str, Any]
+    fields: Fields, prefix: str, question: Mapping[str, Any] | None, event: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Parse a question's choices by key.
 
-    Existing choices have one field each, so edits keep their keys. New choices are entered one per line.
+    Each existing choice has a field such as `q2.choice.vegan`, and clearing it removes the choice. New
+    choices are entered in `q2.choices`, one per line.
     """
     existing = question["choices"] if question else {}
     # Choices that were removed earlier get their old key back if their text is entered again.
-    former = question["former_choices"] if question else {}
+    removed = question["former_choices"] if question else {}
     choices = {
-        key: edited_text(text, fields.get(f"{name}.{key}", default_text(text)), event)
+        key: edited_text(text, fields.get(f"{prefix}.{key}", default_text(text)), event)
         for key, text in existing.items()
-        if fields.get(f"{name}.{key}", default_text(text)).strip()
+        if fields.get(f"{prefix}.{key}", default_text(text)).strip()
     }
     texts = {default_text(text) for text in choices.values()}
-    former_keys = {default_text(text): key for key, text in former.items()}
-    for line in filter(None, map(str.strip, fields.get(f"{name}s", "").splitlines())):
+    removed_key_by_text = {default_text(text): key for key, text in removed.items()}
+    for line in filter(None, map(str.strip, fields.get(f"{prefix}s", "").splitlines())):
         if line not in texts:
-            key = former_keys.get(line) or unique_key(
-                slugify(line) or "choice", {*existing, *former, *choices}
+            key = removed_key_by_text.get(line) or unique_key(
+                slugify(line) or "choice", {*existing, *removed, *choices}
             )
-            choices[key] = former.get(key) or edited_text(None, line, event)
+            choices[key] = removed.get(key) or edited_text(None, line, event)
             texts.add(line)
     return choices

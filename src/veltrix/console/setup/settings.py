@@ -1,8 +1,11 @@
-"""An event's Settings tab, and the dialogs that edit it. A `part` is a key of `SETTINGS_DIALOGS`.
+"""An event's Settings tab, and the dialogs that edit it.
 
-A dialog submits only its own fields. They are merged with the current settings, so concurrent changes are
-kept and conflicts are reported. The field `sure` lists the confirmations that the user has given,
-`later_dates` extends a change to the later occurrences of a series, and `key` is the idempotency key.
+Each dialog edits one `part` of the settings, such as "venue", and submits only its own fields. `_save` merges
+them with the current settings, so that a colleague's concurrent change is kept, and sends the difference to
+the API as a patch.
+
+Some changes need a confirmation first: a new venue, for example, is mailed to the attendees. The confirmation
+page submits the same form again, with the confirmation's name added to the field `sure`.
 """
 
 from __future__ import annotations
@@ -179,6 +182,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
                 _field_for_pointer(pointer, patch): text for pointer, text in visitor.faults(problem).items()
             }
             return await _dialog_with_errors(visitor, event, part, merged, problem, faults)
+        # The organizer saved a programme item and asked to add another.
         if part == "item" and "again" in fields:
             return await _next_programme_item_dialog(visitor, await read_event(visitor), fields)
         # A free event has just got its first price, so ask for the VAT rate next.
@@ -190,26 +194,35 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
 
 
 async def _confirm_and_apply(
-    visitor: Visitor, event: EventOut, fields: Fields, patch: Patch, key: str
+    visitor: Visitor, event: EventOut, fields: Fields, patch: Patch, idempotency_key: str
 ) -> HttpResponse | None:
-    """Save a patch. Return a required confirmation, a redirect to the series, or None. Raises `Problem`."""
-    has_later_dates = bool(fields.get("later_dates") and event.series)
-    if impact := await read_impact(visitor, event, patch.body):
-        if not (has_later_dates or event.id.startswith(SERIES)):
-            if not (confirmation := await ask_to_reschedule(visitor, event, fields, impact)):
-                await reschedule(visitor, event, fields, patch.body, key)
+    """Save a patch, unless it still needs a confirmation. Raises `Problem`.
+
+    Return the confirmation page, a redirect to the series if later occurrences of a recurring event were
+    changed too, or None after an ordinary save.
+    """
+    includes_later_occurrences = bool(fields.get("later_dates") and event.series)
+    # A change of only the times also moves what depends on them, such as the programme. A single event has a
+    # rescheduling operation for that. For several occurrences, or a whole series (whose id then stands in for
+    # the event's), the dependent changes are added to the patch.
+    if reschedule_impact := await read_impact(visitor, event, patch.body):
+        if not (includes_later_occurrences or event.id.startswith(SERIES)):
+            if not (confirmation := await ask_to_reschedule(visitor, event, fields, reschedule_impact)):
+                await reschedule(visitor, event, fields, patch.body, idempotency_key)
             return confirmation
-        patch.body.update(dependent_changes(event, impact))
+        patch.body.update(dependent_changes(event, reschedule_impact))
     if confirmation := await _next_confirmation(visitor, event, fields, patch):
         return confirmation
     if patch.body and "move_event" in fields.get("sure", ""):  # a resubmitted form has an empty patch
         patch.body.update(_notification_options(event, fields))
-    if has_later_dates:
+    if includes_later_occurrences:
         body = {"event": event.id, "patch": patch.body}
-        await visitor.api.post(f"/v1/series/{event.series}/changes", body, key=key)
+        await visitor.api.post(f"/v1/series/{event.series}/changes", body, key=idempotency_key)
         return visitor.redirect(f"/console/series/{event.series}", "later_change")
     if patch.body:
-        await visitor.api.patch(f"/v1/events/{event.id}", patch.body, key=key, version=event.version)
+        await visitor.api.patch(
+            f"/v1/events/{event.id}", patch.body, key=idempotency_key, version=event.version
+        )
     return None
 
 
@@ -255,6 +268,7 @@ async def _ask_to_notify(
 def _merge(visitor: Visitor, fields: Fields, event: EventOut) -> MergeResult:
     """Merge the form with concurrent changes, ignoring conflicts in the order of questions."""
     current = fields_of(event_json(event), visitor.offered_languages)
+    # Nobody else has saved since the dialog was opened.
     if fields.get(VERSION) == str(event.version):
         return MergeResult(
             current | {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
@@ -282,25 +296,29 @@ async def _next_confirmation(
     visitor: Visitor, event: EventOut, fields: Fields, patch: Patch
 ) -> HttpResponse | None:
     """Return the next confirmation page that the change requires, if any."""
-    answered = fields.get("sure", "")
-    if question := await next_settings_confirmation(visitor, event, patch.body, answered):
-        name, people = question
+    given_confirmations = fields.get("sure", "")
+    if required := await next_settings_confirmation(visitor, event, patch.body, given_confirmations):
+        name, people = required
         if name == "move_event":
             return await _ask_to_notify(visitor, event, fields, patch, people)
         return ask_confirmation(visitor, event, fields, name, people)
-    if not (fields.get("later_dates") and event.series) or "later_dates" in answered:
+    if not (fields.get("later_dates") and event.series) or "later_dates" in given_confirmations:
         return None
+    # The change extends to the later occurrences of the series, so list them for confirmation. Those that
+    # were edited individually (`by_hand`) are skipped, and listed separately.
     path = f"/v1/series/{event.series}/changes"
     later = await visitor.api.read(LaterDates, path, event=event.id)
     # Nothing is cancelled here: this preview is read because it also lists the edited occurrence.
     including_this = await visitor.api.read(LaterDates, path, event=event.id, what="cancel")
-    dates = [date for date in including_this.dates if date.event == event.id] + later.dates
+    affected = [
+        occurrence for occurrence in including_this.dates if occurrence.event == event.id
+    ] + later.dates
     preview = {
         "new": describe_patch(visitor, event_json(event), patch.body),
-        "dates": dates,
+        "dates": affected,
         "by_hand": later.by_hand,
     }
-    booked = sum(date.taken + date.waiting for date in dates)
+    booked = sum(occurrence.taken + occurrence.waiting for occurrence in affected)
     return ask_confirmation(visitor, event, fields, "later_dates", people=0, who=str(booked), preview=preview)
 
 
@@ -319,25 +337,25 @@ async def _dialog_with_errors(
     faults: Mapping[str, str],
 ) -> HttpResponse:
     if not part:
-        faulty = (
+        parts_with_errors = (
             name
             for name, dialog in SETTINGS_DIALOGS.items()
             if not dialog.row_letter and any(map(dialog.has_field, faults))
         )
-        part = next(faulty, "details")
+        part = next(parts_with_errors, "details")
     return await _dialog(visitor, event, part, merged.fields, problem, faults)
 
 
 async def _dialog(
     visitor: Visitor,
     event: EventOut,
-    name: str,
+    part: str,
     submitted: Fields,
     problem: Problem | None = None,
     faults: Mapping[str, str] | None = None,
 ) -> HttpResponse:
-    """Render a dialog, carrying along submitted fields of other dialogs and listing their errors."""
-    dialog = SETTINGS_DIALOGS[name]
+    """Render a dialog. Edits and errors of other dialogs' fields (see `save_all`) are carried along."""
+    dialog = SETTINGS_DIALOGS[part]
     current = fields_of(event_json(event), visitor.offered_languages)
     faults = faults or {}
     fields = current | submitted
@@ -372,8 +390,8 @@ async def _dialog(
         "setting.html",
         problem,
         event=event,
-        part=name,
-        back=_return_url(event, name, submitted),
+        part=part,
+        back=_return_url(event, part, submitted),
         changed="added" in submitted,
         state=hidden_fields,
         carried=other_edits,
@@ -386,7 +404,7 @@ async def _dialog(
         ],
         row=row,
         view=DialogView(visitor, event, fields),
-        locks=await draw_locks(visitor, event) if name == "draw" else None,
+        locks=await draw_locks(visitor, event) if part == "draw" else None,
     )
 
 

@@ -1,7 +1,8 @@
 """Defines the dialogs of an event's Settings tab: their form fields and the options that they offer.
 
-In the refund dialog, `returning` allows buyers to cancel, and `back.N.percent` and `back.N.hours` give the
-percentage refunded until that many hours before the start.
+All settings form one flat mapping of field names to strings (`Fields`), and each dialog edits a few of them.
+Lists are numbered rows of fields: `q2.label` is the label of the third checkout question. `settings.py`
+renders a dialog's template with a `DialogView`, which fills the template's select boxes.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ _REMINDER_HOURS: Final = (2, 24, 72, 168)
 _HOLD_MINUTES: Final = (10, 15, 30, 60, 120, 720, 1440, 2880, 4320)
 
 Options = list[tuple[str, str]]
+"""The value and the label of each option of an input."""
 
 
 class SettingsDialog(NamedTuple):
@@ -69,18 +71,27 @@ SETTINGS_DIALOGS: Final[Mapping[str, SettingsDialog]] = {
     "question": SettingsDialog(r"q\d+\..*", _QUESTIONS_PAGE, row_letter="q"),
     "item": SettingsDialog(r"r\d+\..*", "/programme", row_letter="r"),
     "languages": SettingsDialog(r"language\..*", _ADVANCED_PAGE),
+    # Whether attendees may pass their tickets on to somebody else.
     "passing": SettingsDialog("passing_on", _ADVANCED_PAGE),
+    # How long tickets are reserved during an online payment.
     "holds": SettingsDialog("minutes|waitlist_minutes", _ADVANCED_PAGE),
+    # Details of payment by bank transfer.
     "transfer": SettingsDialog("transfers_in_time|transfer_grace_days|ends_days|bic", _ADVANCED_PAGE),
     "prorated": SettingsDialog("prorated"),
     "cash": SettingsDialog("cash_at_door", _ADVANCED_PAGE),
+    # How many unpaid tickets one IP network or e-mail address may reserve.
     "unpaid": SettingsDialog("limits_unpaid|network_percent|mailbox_seats", _ADVANCED_PAGE),
     "retention": SettingsDialog("delete|kept_days", _ADVANCED_PAGE),
 }
 
 
 def _refund_policy_fields(returning: str, full_refund_hours: int | None = None) -> Fields:
-    """Return the form fields of a preset refund policy. `returning` is "1" if buyers may cancel."""
+    """Return the form fields of preset refund terms.
+
+    `returning` is "1" if buyers may cancel, and `returning_until` is their deadline (empty for the start).
+    Each `back` row is a refund step: `back.0.percent=100` with `back.0.hours=24` refunds everything until 24
+    hours before the start. Without steps, the organizer decides each refund.
+    """
     fields = {f"back.{row}.percent": "" for row in range(limits.REFUND_STEPS_MAX)}
     if full_refund_hours is not None:
         fields |= {"back.0.percent": "100", "back.0.hours": str(full_refund_hours)}
@@ -93,15 +104,17 @@ REFUND_TERMS: Final[Mapping[str, Fields]] = {
     **{f"full-{hours}": _refund_policy_fields("1", hours) for hours in _FULL_REFUND_HOURS},
     "none": _refund_policy_fields(returning=""),
 }
-"""The preset refund policies of the field `terms`, each with the form fields that it sets."""
+"""The presets that the field `terms` offers, each with the form fields that it sets."""
 
 
 def row_number(fields: Fields, letter: str, key: str) -> int:
-    """Return the number of the row with this key, else of the first unsaved row, else the next free
-    number.
+    """Return the number of the row to edit: 2 for the letter "q" and the key "diet" if `q2.key=diet`.
+
+    For an unknown key, return the first row that is unsaved (has no key), or else the next free number.
     """
     pattern = re.compile(rf"{letter}(\d{{1,4}})\.", re.ASCII)
     rows = sorted({int(match[1]) for match in map(pattern.match, fields) if match})
+    # Reversed, so that the first of several unsaved rows wins.
     row_by_key = {fields.get(f"{letter}{row}.key", ""): row for row in reversed(rows)}
     return row_by_key.get(key, row_by_key.get("", max(rows, default=-1) + 1))
 
@@ -110,6 +123,7 @@ def programme_days(visitor: Visitor, event: EventOut) -> Options:
     """Return the day number (from 1) and label of each day on which a programme item can be placed."""
     first, last = (date.fromisoformat(time[:10]) for time in (event.starts_at, event.ends_at))
     day_count = max([(last - first).days + 1, *(item.day for item in event.programme)])
+    # An event that lists its `days` may have gaps, which are offered only if an item is already there.
     used_offsets = {(date.fromisoformat(day.starts_at[:10]) - first).days for day in event.days}
     used_offsets |= {item.day - 1 for item in event.programme}
     return [
@@ -129,6 +143,7 @@ class DrawLocks(NamedTuple):
 
 
 async def draw_locks(visitor: Visitor, event: EventOut) -> DrawLocks:
+    """Return what is locked: the terms once somebody has entered, and everything once entries have closed."""
     if event.draw is None or event.status == "draft":
         return DrawLocks()
     totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
@@ -165,12 +180,16 @@ class DialogView:
         return ticket_type_titles(self._visitor, self._event)
 
     def conditions(self, row: int) -> Options:
-        """Return the answers to earlier questions that can be a condition for showing this question."""
-        parent, _, chosen = self._fields.get(f"q{row}.only_if", "").partition(" ")
+        """Return the answers to earlier questions that can be a condition for showing this question.
+
+        A value such as "diet vegan" is a question's key and an answer's key. The current condition may name
+        several answers, so it is added as an option of its own.
+        """
+        selected_question, _, selected_answers = self._fields.get(f"q{row}.only_if", "").partition(" ")
         options = {}
         for question in self._event.form.questions[:row]:
             labels = answer_labels(self._visitor, question)
-            for answers in [*labels, chosen] if question.key == parent else labels:
+            for answers in [*labels, selected_answers] if question.key == selected_question else labels:
                 text = " / ".join(labels.get(key, key) for key in answers.split())
                 options[f"{question.key} {answers}"] = f"{text_of(question.label, self._visitor)} · {text}"
         return list(options.items())
@@ -242,6 +261,7 @@ class DialogView:
 
 
 def _with_custom_values(presets: Iterable[int], entered: Iterable[str]) -> list[int]:
+    """Return the presets and the valid, nonzero numbers among `entered`, sorted."""
     return sorted({*presets, *(whole_number(text[:6]) or 0 for text in entered)} - {0})
 
 

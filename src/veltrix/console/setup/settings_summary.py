@@ -1,7 +1,8 @@
-"""Builds the rows of an event's Settings tab and its subpages.
+"""Builds the rows of an event's Settings tab and its Advanced page.
 
-Each row describes a setting's current value and links to the dialog or page that edits it.
-`EventSentences.say` looks up a translated text by key.
+A row, such as "Waitlist: up to 20 people", describes a setting and links to the dialog or page that edits it.
+This module decides which rows an event has. `EventSentences` words their values, and its `say` looks up a
+translated text by key.
 """
 
 from __future__ import annotations
@@ -40,9 +41,12 @@ class SettingsSummary:
         self._event = event
         self._sentences = EventSentences(visitor, event)
         self._event_path = f"/console/events/{event.id}"
-        self._is_series = event.id.startswith(SERIES)
+        # The tab can also edit all occurrences of a recurring event at once, under the series' id. In
+        # contrast, `event.series` is set on each single occurrence.
+        self._is_whole_series = event.id.startswith(SERIES)
 
     async def sections(self) -> dict[str, list[SummaryRow]]:
+        """Return the rows of the main page, by section."""
         sentences = self._sentences
         member = self._visitor.member
         branding = await self._visitor.console.brandings.find(member.organizer, self._event.id)
@@ -56,12 +60,14 @@ class SettingsSummary:
                 self._dialog_row("waitlist", sentences.waitlist()),
             ],
         }
+        # Offer translations if any language other than the event's default is in use.
         languages = {*(self._event.languages or branding.languages), *self._event.title.values}
         if languages != {self._event.title.default}:
             sections["event"].append(self._translations_row())
+        # Approval and invitations are offered neither with a ticket lottery (draw) nor for recurring events.
         if self._event.draw:
             sections["sale"].append(self._dialog_row("draw", sentences.allocation()))
-        elif not (self._is_series or self._event.series):
+        elif not (self._is_whole_series or self._event.series):
             sections["sale"].append(self._dialog_row("approval", sentences.approval()))
             audience = self._visitor.text["invitations"]["only" if self._event.invited_only else "everybody"]
             sections["sale"].append(self._dialog_row("invited", audience))
@@ -82,7 +88,8 @@ class SettingsSummary:
             ", ".join(names.get(tag, tag) for tag in event.languages or self._visitor.offered_languages),
         )
         yield SummaryRow("look", say("look"), f"{self._event_path}/branding")
-        if not (event.draw or self._is_series or event.series):
+        # The lottery is switched on here. Once it is on, its row is on the main page.
+        if not (event.draw or self._is_whole_series or event.series):
             yield self._dialog_row("draw", self._sentences.allocation())
         yield self._dialog_row("passing", say("passing_on" if event.passing_on else "no_passing_on"))
         if payment := event.payment:
@@ -103,10 +110,11 @@ class SettingsSummary:
 
     def stop_links(self) -> list[Link]:
         """Return the links from the event's header menu that stop the sale or the event."""
-        header = None if self._is_series else self._visitor.navigation.header(self._event)
+        header = None if self._is_whole_series else self._visitor.navigation.header(self._event)
         return [link for link in header.menu if link.danger or link.action == "close"] if header else []
 
     def _translations_row(self) -> SummaryRow:
+        # The first language is the original.
         names = (language_names().get(tag, tag) for tag in languages_of(self._visitor, self._event)[1:])
         return SummaryRow(
             "translations", ", ".join(names), f"{self._event_path}/settings/translations", dialog=False
@@ -125,10 +133,11 @@ class SettingsSummary:
             "details", title if event.description else sentences.say("no_description", title=title)
         )
         hours = fmt.hours(*times)
+        # An event with several days has a page for them instead of the time dialog.
         if schedule := schedule_of(event, fmt):
             yield SummaryRow("time", schedule.summary, f"{self._event_path}/days", dialog=False)
         else:
-            yield self._dialog_row("time", hours if self._is_series else f"{fmt.days(*times)}, {hours}")
+            yield self._dialog_row("time", hours if self._is_whole_series else f"{fmt.days(*times)}, {hours}")
         places = [sentences.translated(event.venue) if event.venue else "", event.join_url or ""]
         yield self._dialog_row("venue", " · ".join(filter(None, places)) or sentences.say("not_set"))
         yield SummaryRow(
@@ -136,35 +145,38 @@ class SettingsSummary:
             sentences.say("own_picture" if has_picture else "pattern"),
             f"{self._event_path}/picture",
         )
+        # Items with bookable time slots have their own page.
         count = sum(not item.slots for item in event.programme)
         items = sentences.say("programme" if count else "programme_zero", count=count)
         yield SummaryRow("programme", items, f"{self._event_path}/programme", dialog=False)
 
     async def _payment_rows(self) -> list[SummaryRow]:
         sentences = self._sentences
-        settings = [self._dialog_row("methods", sentences.payment_methods() or sentences.say("not_set"))]
+        rows = [self._dialog_row("methods", sentences.payment_methods() or sentences.say("not_set"))]
         if not sentences.is_paid:
-            return settings
-        settings.append(self._dialog_row("refunds", sentences.refunds()))
+            return rows
+        rows.append(self._dialog_row("refunds", sentences.refunds()))
         if self._event.days:
-            settings.append(
+            rows.append(
                 self._dialog_row(
                     "prorated", sentences.say("prorated" if self._event.prorated else "not_prorated")
                 )
             )
-        settings.append(SummaryRow("vat", sentences.vat(), f"{self._event_path}/vat?from=settings"))
+        rows.append(SummaryRow("vat", sentences.vat(), f"{self._event_path}/vat?from=settings"))
         # Members who are restricted to certain events cannot read the invoice settings.
         if not self._visitor.member.events:
             details = await invoice_details(self._visitor)
-            name = details.name if details else ""
-            issuer = sentences.say("invoices", name=name) if name else sentences.say("not_set")
+            issuer_name = details.name if details else ""
+            issuer_text = (
+                sentences.say("invoices", name=issuer_name) if issuer_name else sentences.say("not_set")
+            )
             href = (
                 "/console/invoices"
-                if name
+                if issuer_name
                 else with_origin("/console/invoices", f"{self._event_path}/settings")
             )
-            settings.append(SummaryRow("invoices", issuer, href, dialog=not name))
-        return settings
+            rows.append(SummaryRow("invoices", issuer_text, href, dialog=not issuer_name))
+        return rows
 
     async def _contact_row(self, email: str) -> SummaryRow:
         """Return the contact row, which links to the organizer's contact unless the event overrides it."""
@@ -177,7 +189,7 @@ class SettingsSummary:
 
     def _attendance_rows(self) -> Iterator[SummaryRow]:
         yield self._dialog_row("reminders", self._sentences.reminders())
-        if not self._is_series:
+        if not self._is_whole_series:
             yield SummaryRow("check_in", self._sentences.check_in(), f"{self._event_path}/door", dialog=False)
 
     def _describe_unpaid_limit(self) -> str:
@@ -185,8 +197,9 @@ class SettingsSummary:
         say = self._sentences.say
         if not limit:
             return say("no_unpaid_limit")
-        seats = max(limit.mailbox_seats, self._event.seats_per_registration)
-        return say("unpaid_limit", seats=seats, percent=limit.network_percent)
+        # The limit of unpaid tickets per e-mail address always allows one full order.
+        tickets_per_address = max(limit.mailbox_seats, self._event.seats_per_registration)
+        return say("unpaid_limit", seats=tickets_per_address, percent=limit.network_percent)
 
     def _describe_retention(self) -> str:
         event = self._event

@@ -1,9 +1,11 @@
-"""Converts an event to the form fields of the Tickets page. A form submits only some of them.
+"""Flattens an event into the form fields of the console's Tickets page. `patches.py` converts them back.
 
-Field names start with a row prefix: `t0.` for ticket types, `x0.` extras, `p0.` shared capacities, `d0.`
-quantity discounts, `c0.` codes and `b0.` code batches. A row's `key` identifies its object, and `place` is
-its sort position. Earlier price steps (early-bird prices) are nested rows, such as `t0.s0.`; a ticket type's
-`last` is its final price step.
+Each listed object is a numbered row of fields. If the first ticket type costs €20, or €15 for the first 50
+buyers, its row has `t0.price=20` and the nested row `t0.s0.price=15`, `t0.s0.sold=50`. These successive
+prices are its price steps. A row's `key` identifies its object, and `place` is its sort position.
+
+Capacities are stored as pools of seats. A ticket can count against several pools: the venue's, its type's and
+its price step's.
 """
 
 from __future__ import annotations
@@ -41,7 +43,7 @@ NEEDS_CODE, HIDDEN = "code", "hidden"
 FREE, PERCENT, AMOUNT_OFF, FIXED_PRICE = "free", "percent", "less", "price"
 """The kinds of discount that a code can give."""
 IS_EXTRA_BY_LETTER: Final = {"t": False, "x": True}
-"""Whether the rows with each prefix letter are extras."""
+"""The prefix letters of ticket types ("t") and of extras ("x"), which are add-ons to a ticket."""
 
 
 def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
@@ -50,13 +52,14 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
     types = ticket_types(event)
     fields = {
         "currency": currency_of(event),
+        # The most tickets per order, and per person.
         "seats_each": str(event.seats_per_registration),
         "seats_person": str(event.seats_per_person or ""),
         "one_per_email": _checkbox_value(event.one_per_email),
     }
-    keys = [ticket_type.key for ticket_type in types]
-    for row, pool in enumerate(_shared_pools(event, types)):
-        fields |= {f"p{row}.key": pool, f"p{row}.seats": str(capacities[pool])}
+    type_keys = [ticket_type.key for ticket_type in types]
+    for row, pool_key in enumerate(_shared_pools(event, types)):
+        fields |= {f"p{row}.key": pool_key, f"p{row}.seats": str(capacities[pool_key])}
     for letter, is_extra in IS_EXTRA_BY_LETTER.items():
         for row, ticket_type in enumerate(
             ticket_type for ticket_type in types if ticket_type.is_extra == is_extra
@@ -64,21 +67,25 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
             row_fields = {"key": ticket_type.key, "place": str(row)} | _ticket_type_fields(
                 ticket_type, event, language, now_ms
             )
+            # Extras of one group exclude each other. `addon_to` lists the types that an extra goes with.
             if is_extra:
                 row_fields |= {"group": ticket_type.last.group or ""} | _ticket_type_checkboxes(
-                    ticket_type.last.addon_to or [], keys
+                    ticket_type.last.addon_to or [], type_keys
                 )
             row_fields |= _price_step_fields(ticket_type, capacities, event.time_zone, language)
             fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     for row, discount in enumerate(event.quantity_discounts):
         row_fields = {"percent": str(discount.percent), "min_tickets": str(discount.min_tickets)}
         row_fields |= {"all_tickets": _checkbox_value(discount.all_tickets)} | _ticket_type_checkboxes(
-            discount.categories, keys
+            discount.categories, type_keys
         )
         fields |= {f"d{row}.{name}": text for name, text in row_fields.items()}
+    # The letter is "c" for access codes, and "b" for batches of single-use codes.
     for letter, codes in codes_of(event).items():
         for row, code in enumerate(codes):
-            row_fields = _code_fields(code, event, language) | _ticket_type_checkboxes(code.categories, keys)
+            row_fields = _code_fields(code, event, language) | _ticket_type_checkboxes(
+                code.categories, type_keys
+            )
             fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     return fields
 
@@ -88,7 +95,11 @@ def _capacities(event: EventOut) -> dict[str, int]:
 
 
 def _shared_pools(event: EventOut, types: list[SteppedTicketType]) -> list[str]:
-    """Return the pools that belong to no single ticket type or price area, the event-wide pool first."""
+    """Return the keys of the pools that get a row of their own, the event-wide pool first.
+
+    The pool of one ticket type or price step is edited in that type's row. The pool of a price area gets its
+    size from the seating plan.
+    """
     event_wide_pool = venue_pool(event)
     excluded = {event_wide_pool, *(ticket_type.pool for ticket_type in types)}
     excluded |= {step_pool(step, ticket_type.last) for ticket_type in types for step in ticket_type.steps}
@@ -100,6 +111,7 @@ def _shared_pools(event: EventOut, types: list[SteppedTicketType]) -> list[str]:
 def _ticket_type_fields(
     ticket_type: SteppedTicketType, event: EventOut, language: str, now_ms: int
 ) -> Fields:
+    """Return a ticket type's own fields. Its settings are stored on its final price step."""
     final_step = ticket_type.last
     zone = event.time_zone
     currency = final_step.price.currency
@@ -141,20 +153,24 @@ def _ticket_type_fields(
 
 
 def _own_limit_text(ticket_type: SteppedTicketType, event: EventOut) -> str:
-    """Return the ticket type's own limit; empty if only the shared capacity limits it."""
+    """Return the ticket type's own limit in tickets; empty if only the shared capacity limits it.
+
+    Pools count seats, so a pool of 40 allows 10 family tickets for four.
+    """
     capacities = _capacities(event)
     shared_capacity = capacities.get(seats_pool(event, ticket_type))
-    capacity = capacities.get(ticket_type.pool)
+    own_capacity = capacities.get(ticket_type.pool)
     return (
         ""
-        if capacity is None or (shared_capacity is not None and capacity >= shared_capacity)
-        else str(capacity // ticket_type.seat_count)
+        if own_capacity is None or (shared_capacity is not None and own_capacity >= shared_capacity)
+        else str(own_capacity // ticket_type.seat_count)
     )
 
 
 def _price_step_fields(
     ticket_type: SteppedTicketType, capacities: dict[str, int], zone: str, language: str
 ) -> Fields:
+    """Return the rows of the earlier price steps. Each lasts `until` a day, or until a quantity is `sold`."""
     fields: Fields = {}
     for row, step in enumerate(ticket_type.steps):
         title = default_text(step.title)
@@ -193,6 +209,7 @@ def _code_fields(code: Code, event: EventOut, language: str) -> Fields:
 
 
 def _ticket_type_checkboxes(chosen: list[str], keys: list[str]) -> Fields:
+    """Return the ticked checkboxes for the ticket types to which an extra, discount or code applies."""
     return {f"for.{key}": "1" for key in keys if key in chosen}
 
 

@@ -43,13 +43,14 @@ NUMBERINGS: Final[dict[str, Callable[[range], Sequence[int]]]] = {
 }
 """Functions that order seat numbers from left to right.
 
-In the `odd_` schemes, odd and even numbers rise outwards from the middle.
+In the `odd_` schemes, numbers rise outwards from the middle: "odd_left" gives 5 3 1 2 4 6.
 """
 _NO_SELECTION: Final = FieldFault("/selection", "no_seats_selected")
 _ROW_FORM_ERROR_CODES: Final = {"hall_line": "row_names", "hall_row_twice": "row_exists"}
 """Replacement error codes for the new-rows form, which has no line numbers to refer to."""
 _RANGE_WORD: Final = re.compile(" (?:to|bis|à) ", re.IGNORECASE)
 SeatEdit = Callable[[Seat], Seat | None]
+"""Returns the changed seat, or None to remove the seat."""
 EDITS: Final[dict[str, SeatEdit]] = {
     "block": lambda seat: replace(seat, kind=SeatKind.BLOCKED),
     "unblock": lambda seat: replace(seat, kind=SeatKind.SEAT) if seat.kind is SeatKind.BLOCKED else seat,
@@ -68,39 +69,51 @@ def hall_errors_at(field: str) -> Iterator[None]:
 
 
 def with_rows(hall: Hall | None, fields: Fields) -> str:
-    """Return the plan with the form's rows appended to their section, in its last price area.
+    """Return the plan with the form's rows appended to their section. Raises `Problem`.
 
-    Raises `Problem`.
+    The fields `rows=A-B`, `seats=6` and `aisles=3` produce the line `A-B: 1 2 3 _ 4 5 6`.
     """
-    count = parse_bounded_count("seats", fields.get("seats", ""), limits.ROW_CELLS_MAX)
-    numbers = NUMBERINGS.get(fields.get("numbering", ""), NUMBERINGS["left"])(range(1, count + 1))
+    seats_per_row = parse_bounded_count("seats", fields.get("seats", ""), limits.ROW_CELLS_MAX)
+    numbers = NUMBERINGS.get(fields.get("numbering", ""), NUMBERINGS["left"])(range(1, seats_per_row + 1))
     # With the checkbox "tables", each row stands for a table, which has no aisles.
     typed_aisles = "" if fields.get("tables") else fields.get("aisles", "")
-    aisles = {parse_bounded_count("aisles", text, count) for text in re.findall(r"[^\s,;]+", typed_aisles)}
-    seats = " ".join(
+    aisles = {
+        parse_bounded_count("aisles", text, seats_per_row) for text in re.findall(r"[^\s,;]+", typed_aisles)
+    }
+    seats_text = " ".join(
         f"{number} _" if position in aisles else str(number) for position, number in enumerate(numbers, 1)
     )
     section_name = " ".join(fields.get("section", "").split())
-    rows = _RANGE_WORD.sub("-", fields.get("rows", "").strip())
+    row_names = _RANGE_WORD.sub("-", fields.get("rows", "").strip())
     if len(section_name) > limits.SECTION_NAME_MAX_CHARS:
         raise invalid_body(FieldFault("/section", "too_long", {"most": limits.SECTION_NAME_MAX_CHARS}))
-    if not rows:
+    if not row_names:
         raise invalid_body(FieldFault("/rows", "missing"))
     existing_seats = list(hall.seats.values()) if hall else []
     section_seats = [seat for seat in existing_seats if seat.section == section_name]
     # The last entry is used: the section's last price area, else the plan's last one, else the default.
-    pools = [
+    area_candidates = [
         DEFAULT_POOL,
         *(seat.pool for seat in existing_seats + section_seats if seat.pool != WHEELCHAIR_POOL),
     ]
-    if rows.isdecimal() and not section_seats:  # a number alone is a row count in a new section
-        rows = f"1-{rows}"
+    if row_names.isdecimal() and not section_seats:  # a number alone is a row count in a new section
+        row_names = f"1-{row_names}"
+    # A table is stored as a row whose name starts with `TABLE_MARK`.
     if fields.get("tables"):
-        rows = ",".join(TABLE_MARK + names.strip().removeprefix(TABLE_MARK) for names in rows.split(","))
+        row_names = ",".join(
+            TABLE_MARK + names.strip().removeprefix(TABLE_MARK) for names in row_names.split(",")
+        )
     existing_lines = write_hall(hall.sections).splitlines() if hall else []
     with hall_errors_at("rows"):
         return write_hall(
-            parse_sections([*existing_lines, f"= {section_name}", f"[{pools[-1]}]", f"{rows}: {seats}"])
+            parse_sections(
+                [
+                    *existing_lines,
+                    f"= {section_name}",
+                    f"[{area_candidates[-1]}]",
+                    f"{row_names}: {seats_text}",
+                ]
+            )
         )
 
 
@@ -118,7 +131,11 @@ def parse_bounded_count(field: str, text: str, maximum: int) -> int:
 
 
 def selected_seats(section: Section, selection: str) -> list[Seat]:
-    """Return the seats named by a selection such as `A-E; K: 5-8`. Raises `Problem` if there are none."""
+    """Return the selected seats. Raises `Problem` if there are none.
+
+    `A-E; K: 5-8` selects all of rows A to E, and seats 5 to 8 of row K. This resembles the lines of a plan,
+    so the plan's parser reads it.
+    """
     parts = [part for part in selection.split(";") if part.strip()]
     # The parser needs a seat number, so whole rows get the dummy number 1.
     whole_rows = {
@@ -174,16 +191,19 @@ def with_edit(hall: Hall, seats: Iterable[Seat], edit: SeatEdit) -> str:
     return write_hall(sections) if sections else ""
 
 
-def _edited_row(row: Row, keys: Container[str], edit: SeatEdit) -> Row:
+def _edited_row(row: Row, selected_keys: Container[str], edit: SeatEdit) -> Row:
+    """Edit each run of adjacent selected seats in a row. A cell is a seat, or None for a gap or an aisle."""
     cells: list[Seat | None] = []
-    for is_selected, group in groupby(row.cells, lambda cell: cell is not None and cell.key in keys):
+    for is_selected, group in groupby(row.cells, lambda cell: cell is not None and cell.key in selected_keys):
         run = list(group)
         if is_selected:
-            # Edit from the aisle inwards, so that a wheelchair space lies at the aisle.
+            # A run that becomes wheelchair seating starts with a wheelchair space, which should lie at the
+            # aisle. So edit from right to left if only the right side is open. Each slice holds the run's
+            # neighbouring cell, or nothing at the end of the row.
             has_aisle_right = not any(row.cells[len(cells) + len(run) :][:1])
             has_seat_left = any(cells[-1:])
-            step = -1 if has_aisle_right and has_seat_left else 1
-            run = list(_edited_run(filter(None, run[::step]), edit))[::step]
+            direction = -1 if has_aisle_right and has_seat_left else 1
+            run = list(_edited_run(filter(None, run[::direction]), edit))[::direction]
         cells += run
     return replace(row, cells=tuple(cells))
 
@@ -191,11 +211,17 @@ def _edited_row(row: Row, keys: Container[str], edit: SeatEdit) -> Row:
 def _edited_run(from_aisle: Iterable[Seat], edit: SeatEdit) -> Iterator[Seat | None]:
     """Edit adjacent seats. In the wheelchair pool they alternate between space and companion seat."""
     needs_companion = False
-    for cell in from_aisle:
-        seat = edit(cell)
-        if seat and seat is not cell and seat.pool == WHEELCHAIR_POOL and seat.kind is SeatKind.SEAT:
-            seat = replace(seat, kind=SeatKind.COMPANION if needs_companion else SeatKind.WHEELCHAIR)
+    for original in from_aisle:
+        edited = edit(original)
+        # An edit that does not apply to a seat returns the same object.
+        if (
+            edited
+            and edited is not original
+            and edited.pool == WHEELCHAIR_POOL
+            and edited.kind is SeatKind.SEAT
+        ):
+            edited = replace(edited, kind=SeatKind.COMPANION if needs_companion else SeatKind.WHEELCHAIR)
             needs_companion = not needs_companion
         else:
             needs_companion = False
-        yield seat
+        yield edited

@@ -1,7 +1,11 @@
-"""The console page for an event's seating plan, and the dialogs that edit or import the plan.
+"""The console page for an event's seating plan (`hall`), and the dialogs that edit or import the plan.
 
-The API stores the plan as text in `hall`, and calls seats `spots`. A price area is a group of seats that form
-one capacity pool, from which ticket types are sold.
+The plan is stored as text, and every edit takes the same path: it produces the new text, `with_hall` makes a
+copy of the event with that plan, and `hall_patch` turns the difference into an API request. If a step fails,
+`on_problem` shows the form again with the error.
+
+Seats are grouped into price areas, such as "front" and "balcony". The event has a capacity (`pool`) with each
+area's key, from which the area's ticket types are sold.
 """
 
 from __future__ import annotations
@@ -67,6 +71,8 @@ class HallPages:
         event = await read_event(visitor)
         with on_problem(_area_dialog, visitor, event, fields), hall_errors_at("selection"):
             hall, seats = _selection(event, fields)
+            # The first request only selects the seats. The dialog then submits an area's key, or "" for a new
+            # area.
             if "area" not in fields:
                 return _area_dialog(visitor, event, fields)
             used_keys = {WHEELCHAIR_POOL, *(pool.key for pool in event.pools)}
@@ -106,6 +112,7 @@ class HallPages:
         event = await read_event(visitor)
         with on_problem(_text_dialog, visitor, event, fields), hall_errors_at("hall"):
             edited_event = with_hall(event, fields.get("hall", "").replace("\r\n", "\n"))
+            # The text replaces the whole plan, so it could undo changes made since the editor was opened.
             if fields.get("version") != str(event.version) and edited_event.hall != event.hall:
                 raise Problem("precondition_failed")
             if "preview" in fields:
@@ -138,6 +145,7 @@ def _section(hall: Hall, fields: Fields) -> Section:
 
 
 def _selection(event: EventOut, fields: Fields) -> tuple[Hall, list[Seat]]:
+    """Return the plan and the selected seats. Raises `Problem` if their section no longer exists."""
     hall = _hall(event)
     if hall is None or (section := _section(hall, fields)).name != fields.get("section", ""):
         raise Problem("precondition_failed")
@@ -164,6 +172,8 @@ def _render(
     """Render a seating page, showing errors without a matching field at the form's main field."""
     main_field = next((name for name in ("selection", "rows", "hall") if name in fields), "file")
     faults: dict[str, str] = {}
+    # An error belongs to the first field that its JSON pointer names. The field `key` is the hidden
+    # idempotency key, which cannot show an error.
     for pointer, text in visitor.faults(problem).items():
         faults.setdefault(
             next((part for part in pointer.split("/") if part in fields and part != "key"), main_field), text
@@ -188,11 +198,13 @@ async def _plan_page(
 ) -> HttpResponse:
     hall = _hall(event)
     types_by_area = dict[str, list[CategoryOut]]()
-    for ticket in ticket_types(event):
-        if not ticket.is_extra and not (
-            ticket.last.hidden and is_over(ticket.last.closes_at, visitor.fmt.now_ms)
+    # List each type at its final price (`last`). Skip add-ons, and deleted types, which remain stored as
+    # hidden and off sale.
+    for ticket_type in ticket_types(event):
+        if not ticket_type.is_extra and not (
+            ticket_type.last.hidden and is_over(ticket_type.last.closes_at, visitor.fmt.now_ms)
         ):
-            types_by_area.setdefault(area_of(event, ticket), []).append(ticket.last)
+            types_by_area.setdefault(area_of(event, ticket_type), []).append(ticket_type.last)
     section = hall and _section(hall, fields)
     return _render(
         visitor,
@@ -227,6 +239,7 @@ def _rows_dialog(
     visitor: Visitor, event: EventOut, fields: Fields, problem: Problem | None = None
 ) -> HttpResponse:
     hall = _hall(event)
+    # Preview the plan with the new rows, or without them while the form is invalid.
     with suppress(Problem, HallError):
         hall = parse_hall(with_rows(hall, fields))
     section = hall and _section(hall, fields)
@@ -252,7 +265,11 @@ def _text_dialog(
 
 
 async def _file_dialog(visitor: Visitor, event: EventOut, upload: Upload) -> HttpResponse:
-    """Preview an imported plan. The file is not stored, so the form carries its content. Raises `Problem`."""
+    """Preview an imported plan, and let the organizer say what each spreadsheet column means.
+
+    The file is not stored, so the form carries it in the field `content` for the next preview. Raises
+    `Problem`.
+    """
     with suppress(KeyError, ValueError):
         upload = upload._replace(content=b64decode(upload.fields["content"]))
     letters = map(column_letters, range(limits.SPREADSHEET_COLUMNS_MAX))
@@ -266,6 +283,7 @@ async def _file_dialog(visitor: Visitor, event: EventOut, upload: Upload) -> Htt
             visitor, SeatingPlanOut, "/v1/seating-plans", upload, {"columns": column_mapping}
         )
     except UnreadablePlan as error:
+        # If columns were found, the organizer may still fix the error by assigning them differently.
         if not error.columns:
             raise
         columns, problem = error.columns, error
@@ -282,7 +300,7 @@ async def _file_dialog(visitor: Visitor, event: EventOut, upload: Upload) -> Htt
         "seating_file.html",
         event,
         fields,
-        None,
+        problem=None,
         doubts=visitor.faults(problem).values(),
         hall=hall,
         columns=columns,

@@ -1,7 +1,11 @@
 """The console's Tickets page, which lists and edits an event's ticket types, extras, codes and limits.
 
-One row is open for editing at a time. A row's prefix letter gives its kind: `t` ticket type, `x` extra, `c`
-access code, `b` batch of single-use codes. `form_fields` describes the fields.
+The organizer opens one row or dialog at a time, and the browser submits only its fields, such as `t0.price`
+for the first ticket type. Saving fills in all other fields from the current event, and sends the difference
+to the API as a patch. If a colleague saves in between, these steps are repeated.
+
+A row's letter gives its kind: `t` ticket type, `x` extra (add-on), `c` access code, `b` batch of single-use
+codes.
 """
 
 from __future__ import annotations
@@ -53,7 +57,7 @@ _DIALOG_PREFIXES: Final = {
     "currency": ("currency",),
     "discounts": ("d",),
 }
-"""The field name prefixes of each dialog."""
+"""The field name prefixes of each dialog. "p" rows are shared capacities, and "d" rows quantity discounts."""
 
 
 class TicketPages:
@@ -78,7 +82,7 @@ class TicketPages:
         If the button `do` was pressed, add or remove an optional input and redisplay the form without saving.
         """
         submitted = expand_single_type_choice(fields)
-        key = submitted.get("key") or visitor.new_key()
+        idempotency_key = submitted.get("key") or visitor.new_key()
         for attempt in range(_MAX_SAVE_ATTEMPTS):
             event = await read_event(visitor)
             merged = merge_form(submitted, _fields(visitor, event))
@@ -88,14 +92,16 @@ class TicketPages:
                     visitor, event, fields, EDIT_CONFLICT_PROBLEM, conflict_messages(visitor, merged)
                 )
             if "do" in submitted:
-                fields, added = with_option(fields, submitted["do"])
-                return await _page(visitor, event, fields, added=added)
-            patch = Patch({}, {})
+                fields, added_input = with_option(fields, submitted["do"])
+                return await _page(visitor, event, fields, added=added_input)
+            # The error handler needs a patch even if building the real one fails.
+            patch = Patch(body={}, field_by_pointer={})
             sales = await _sales(visitor, event)
             try:
+                # An action from a row's menu, such as "delete", is applied as an edit of the fields.
                 if "action" in submitted:
-                    deleted = TicketsView(visitor, event, sales).deleted_keys
-                    fields = with_action(fields, submitted["action"], submitted.get("row", ""), deleted)
+                    deleted_keys = TicketsView(visitor, event, sales).deleted_keys
+                    fields = with_action(fields, submitted["action"], submitted.get("row", ""), deleted_keys)
                 patch = patch_of(fields, event, visitor.fmt.now_ms, sales)
                 if not has_confirmed(submitted) and (
                     confirmation := await _confirmation(visitor, event, submitted, patch, sales)
@@ -103,16 +109,21 @@ class TicketPages:
                     return confirmation
                 path = f"/v1/events/{event.id}"
                 # Each attempt may send a different patch, so it needs its own idempotency key.
-                await visitor.api.patch(path, patch.body, key=key + "+" * attempt, version=event.version)
+                await visitor.api.patch(
+                    path, patch.body, key=idempotency_key + "+" * attempt, version=event.version
+                )
             except Problem as problem:
                 if problem.code in VERSION_CONFLICT_CODES and patch.body:
                     continue  # the event was changed concurrently
                 faults = {patch.field_at(pointer): text for pointer, text in visitor.faults(problem).items()}
                 return await _page(visitor, event, fields, problem, faults)
             is_merged = submitted.get("version", str(event.version)) != str(event.version)
-            asks_for_methods = patch.is_first_price and event.status != "draft"  # drafts ask when opening
-            page = "settings/methods?from=first_price" if asks_for_methods else "tickets"
-            return visitor.redirect(f"/console/events/{event.id}/{page}", "merged" if is_merged else "saved")
+            # An event that was free now needs payment methods. A draft asks for them when it is published.
+            asks_for_payment_methods = patch.is_first_price and event.status != "draft"
+            next_page = "settings/methods?from=first_price" if asks_for_payment_methods else "tickets"
+            return visitor.redirect(
+                f"/console/events/{event.id}/{next_page}", "merged" if is_merged else "saved"
+            )
         raise Problem("event_busy")
 
     @console_page("GET", "/events/{event}/tickets/codes/{batch}", "codes", Scope.WRITE)
@@ -148,8 +159,8 @@ def _fields(visitor: Visitor, event: EventOut) -> Fields:
 async def _sales(visitor: Visitor, event: EventOut) -> Sales:
     totals = (await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")).tickets
     return Sales(
-        {total.category: total.taken for total in totals},
-        {total.category: total.taken + total.waiting for total in totals},
+        taken={total.category: total.taken for total in totals},
+        taken_or_waitlisted={total.category: total.taken + total.waiting for total in totals},
     )
 
 
@@ -190,7 +201,8 @@ async def _page(
     hidden_inputs["seen"] = field_hashes(_fields(visitor, event), event.version)
     row, dialog = _open_row_or_dialog(fields, faults)
     visible_prefixes = (*_DIALOG_PREFIXES.get(dialog, ()), *([row.prefix] if row else []))
-    # The errors whose input is not visible on the page.
+    # Errors without a visible input are listed separately, with their row's title. That includes a refused
+    # deletion, which is reported at the row's `gone` field.
     hidden_field_errors = [
         " · ".join(filter(None, (_title_of(view, fields, name), text)))
         for name, text in faults.items()
@@ -219,15 +231,23 @@ async def _page(
 
 
 def _open_row_or_dialog(fields: Fields, faults: dict[str, str]) -> tuple[Row | None, str]:
-    """Return the open row or dialog, defaulting to the one with the first error."""
+    """Return the open row (or None) and the open dialog's name (or ""). At most one of them is set.
+
+    If the form names neither, open the one with the first error, unless that error comes from a menu action
+    or a deletion, where there is no input to correct.
+    """
     if (row := find_open_row(fields)) or fields.get("dialog") in _DIALOG_PREFIXES:
         return row, "" if row else fields["dialog"]
-    first_error = "" if "action" in fields else next(iter(faults), "")
+    first_error_field = "" if "action" in fields else next(iter(faults), "")
     dialog = next(
-        (name for name, prefixes in _DIALOG_PREFIXES.items() if first_error.startswith(prefixes)), ""
+        (name for name, prefixes in _DIALOG_PREFIXES.items() if first_error_field.startswith(prefixes)), ""
     )
-    is_in_row = not dialog and first_error.startswith(ROW_LETTERS) and not first_error.endswith(".gone")
-    return Row(fields, {}, first_error.partition(".")[0] + ".") if is_in_row else None, dialog
+    is_in_row = (
+        not dialog and first_error_field.startswith(ROW_LETTERS) and not first_error_field.endswith(".gone")
+    )
+    return Row(
+        fields, original={}, prefix=first_error_field.partition(".")[0] + "."
+    ) if is_in_row else None, dialog
 
 
 def _title_of(view: TicketsView, fields: Fields, name: str) -> str:

@@ -1,10 +1,13 @@
 """Converts the form of the console's Tickets page into a JSON merge patch for the event.
 
-The form consists of rows, whose field names begin with a letter: `t` for ticket types, `x` for extras, `c`
-for access codes and `b` for batches of codes. In the API, ticket types and extras are `categories`, with one
-entry per price step (such as early-bird and regular).
+The form has a row of fields for each ticket type (`t0.price`), access code (`c0.code`) and so on. `patch_of`
+rebuilds the event's lists from all rows, and sends those lists that changed.
 
-The API replaces lists as a whole, so a patch resends the unchanged entries of a changed list.
+The API's `categories` have one entry per price step: a ticket type with an early-bird price is two entries.
+Codes, discounts, questions and time slots list the keys of the steps to which they apply. Adding a step or
+deleting a ticket type must therefore update those lists too.
+
+Invalid input is put into the patch as a `ParseFailure`, and is later shown at its form field.
 """
 
 from __future__ import annotations
@@ -92,7 +95,9 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
             and event.seats_per_registration < people_per_ticket(row) <= limits.SEATS_PER_REGISTRATION_MAX
         ):
             body["seats_per_registration"] = people_per_ticket(row)
-    is_first_price = parser.has_prices and not any(ticket.may_cost for ticket in ticket_types(event))
+    is_first_price = parser.has_prices and not any(
+        ticket_type.may_cost for ticket_type in ticket_types(event)
+    )
     if parser.has_prices and (is_first_price or event.payment is None):
         body |= default_payment(event)
     # Send only the fields that differ from the stored event.
@@ -119,6 +124,7 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
     is_public = event.status == "open" and not event.needs_access_code and _is_on_sale(stored, now_ms)
     if not is_public or _has_failure(changed) or _is_on_sale(body, now_ms):
         return Patch(changed, error_fields, is_first_price=is_first_price)
+    # "lock_event" warns that only people with a code can still buy, and "close_event" that nobody can.
     confirmation = "lock_event" if _is_on_sale(body, now_ms, with_code=True) else "close_event"
     return Patch(changed, error_fields, confirmation, is_first_price)
 
@@ -129,6 +135,7 @@ def default_payment(event: EventOut) -> dict[str, Any]:
     payment = event.payment
     if not event.join_url or attendance_with(venue, event.join_url) is not Attendance.ONLINE:
         return {} if payment else {"payment": {"at_door": True}}
+    # An event that is only online has no door at which to pay.
     if payment and (payment.online or payment.transfer):
         return {"payment": {"at_door": False}} if payment.at_door else {}
     return {"payment": {"at_door": False, "online": {}}}
@@ -145,7 +152,7 @@ def _is_on_sale(body: Mapping[str, Any], now_ms: int, *, with_code: bool = False
 
     Tickets that need a code count only if `with_code`.
     """
-    locked = {
+    locked_keys = {
         key
         for name in _CODE_FIELD_BY_LETTER.values()
         for code in body[name]
@@ -153,13 +160,10 @@ def _is_on_sale(body: Mapping[str, Any], now_ms: int, *, with_code: bool = False
         for key in code["categories"]
     }
     return any(
-        ticket_type["addon_to"] is None
-        and (
-            with_code
-            or not (ticket_type["hidden"] or ticket_type["needs_code"] or ticket_type["key"] in locked)
-        )
-        and not is_over(ticket_type["closes_at"], now_ms)
-        for ticket_type in body["categories"]
+        step["addon_to"] is None
+        and (with_code or not (step["hidden"] or step["needs_code"] or step["key"] in locked_keys))
+        and not is_over(step["closes_at"], now_ms)
+        for step in body["categories"]
     )
 
 
@@ -180,6 +184,7 @@ def _parse_codes(
             used_keys.add(key)
             code = {"key": key, "count": ParseFailure("missing"), **_NEW_CODE_DEFAULTS}
         code = parse_code_row(row, code, currency_of(event), event.time_zone)
+        # If the organizer ticked other ticket types, use those. Otherwise, bring the stored list up to date.
         if parser.checked_types(row) != parser.checked_types(row, before=True):
             code["categories"] = parser.price_step_keys(parser.checked_types(row))
         else:
@@ -238,69 +243,75 @@ def _unlock_public_types(
 ) -> None:
     """Make ticket types public where the form says so but codes currently lock them.
 
-    The restriction moves from the codes to each ticket type's `needs_code`; all codes remain valid.
+    A code with `locks` closes its ticket types, or the whole event if it lists none, to people without a
+    code. Suppose that a code locks "Member" and "Guest", and the organizer makes "Guest" public. The code
+    then stops locking, and "Member" gets `needs_code` instead. All codes remain valid.
     """
     locked_keys = code_protected_keys(event)
     is_event_locked = event.needs_access_code
     if not any(
-        parser.is_public(ticket_type) and (is_event_locked or ticket_type["key"] in locked_keys)
-        for ticket_type in parser.categories
+        parser.is_public(step) and (is_event_locked or step["key"] in locked_keys)
+        for step in parser.categories
     ):
         return
-    for ticket_type in parser.categories:
-        ticket_type["needs_code"] = not parser.is_public(ticket_type)
+    for step in parser.categories:
+        step["needs_code"] = not parser.is_public(step)
     for code in (code for group in codes.values() for code in group if code["locks"]):
         code["locks"] = False
-        code["categories"] = code["categories"] or [ticket_type["key"] for ticket_type in parser.categories]
+        code["categories"] = code["categories"] or [step["key"] for step in parser.categories]
 
 
 def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str, Any]:
     """Update the ticket type keys in check-in lists, questions and time slots."""
     check_in_lists = [
-        msgspec.to_builtins(entry)
-        | {"categories": _updated_keys(entry.categories, parser, default_text(entry.title))}
-        for entry in event.check_in_lists
+        msgspec.to_builtins(check_in_list)
+        | {"categories": _updated_keys(check_in_list.categories, parser, default_text(check_in_list.title))}
+        for check_in_list in event.check_in_lists
     ]
     questions = [
         msgspec.to_builtins(question)
         | {"categories": _updated_keys(question.categories, parser, default_text(question.label))}
         for question in event.form.questions
     ]
-    parts: dict[str, Any] = {
+    updates: dict[str, Any] = {
         "check_in_lists": check_in_lists,
         "programme": msgspec.to_builtins(event.programme),
     }
     slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
-    admission_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
-    for item, body in zip(event.programme, parts["programme"], strict=True):
+    admission_keys = {step.key for step in event.categories if step.is_for_people}
+    for item, item_body in zip(event.programme, updates["programme"], strict=True):
         if item.slots:
             keys = item.slots.categories
             if admission_keys <= set(keys):  # slots that cover all ticket types also cover new types
                 keys = keys + [
-                    ticket_type["key"]
-                    for ticket_type in parser.categories
-                    if is_for_people(ticket_type) and ticket_type["key"] not in slot_type_keys
+                    step["key"]
+                    for step in parser.categories
+                    if is_for_people(step) and step["key"] not in slot_type_keys
                 ]
             updated_keys = _updated_keys(keys, parser, default_text(item.title))
-            body["slots"]["categories"] = (
+            item_body["slots"]["categories"] = (
                 [*dict.fromkeys(updated_keys)] if isinstance(updated_keys, list) else updated_keys
             )
     if questions != msgspec.to_builtins(event.form.questions):
-        parts["form"] = {"version": event.form.version + 1, "questions": questions}
-    return parts
+        updates["form"] = {"version": event.form.version + 1, "questions": questions}
+    return updates
 
 
-def _updated_keys(keys: list[str], parser: TicketTypesParser, name: str) -> list[str] | ParseFailure:
-    """Update a list of ticket type keys for new price steps and deleted types.
+def _updated_keys(keys: list[str], parser: TicketTypesParser, owner_name: str) -> list[str] | ParseFailure:
+    """Update a list of price step keys for new steps and deleted ticket types.
 
-    Return a failure if no key remains, because an empty list would mean all ticket types.
+    If no key remains, return a failure that names the list's owner, such as a code, because an empty list
+    would mean all ticket types.
     """
     kept = parser.updated_references(keys)
-    return ParseFailure("still_needed", given=name, key=keys[0]) if keys and not kept else kept
+    return ParseFailure("still_needed", given=owner_name, key=keys[0]) if keys and not kept else kept
 
 
 def _delete_fields_by_pointer(body: Mapping[str, Any], parser: TicketTypesParser) -> dict[str, str]:
-    """Map the pointers of entries that still need a deleted ticket type to the field that deleted it."""
+    """Map each failure of `_updated_keys`, by JSON pointer, to the field that deleted the ticket type.
+
+    The error "still needed by the code SUMMER" thus appears at the ticket type instead of at the code.
+    """
     lists = {
         name: body[name] for name in (*_CODE_FIELD_BY_LETTER.values(), "check_in_lists", "quantity_discounts")
     }

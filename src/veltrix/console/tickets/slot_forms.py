@@ -3,8 +3,9 @@
 A slot is a bookable time, and a row is the consecutive slots of one programme item. For example, the row
 "Mathematics" at a parents' evening has twelve 10-minute slots from 17:00.
 
-Slots sold as add-ons get one ticket type (API: `categories`) per price. The capacity pools of ticket types
-that need a slot are resized with the slots, so that only the slots limit the sale.
+Each patch edits a copy (`body`) of three lists of the event: the `programme`, which holds the rows; the
+ticket types (`categories`) with which slots are booked; and the `pools`, which are the capacities of those
+types. Pools are resized with the slots, so that only the slots limit the sale.
 """
 
 from __future__ import annotations
@@ -93,6 +94,7 @@ def change_row_patch(event: EventOut, form: FormValues, row: SlotRowOut, times: 
     """Return the patch that applies the form to an existing row. Raises `Problem`."""
     body = _editable_fields(event)
     item = _fill_item(_programme_item(body, row), times, form, form.text("title"), form.text("place"))
+    # Published slots may have bookings, so they must be cancelled instead of removed.
     if item["slots"]["count"] < row.count and event.status != "draft":
         raise invalid_body(FieldFault("/until", "slots_missing", {"given": form.text("title")}))
     return _patch(event, body)
@@ -133,30 +135,39 @@ def _programme_item(body: _Body, row: SlotRowOut) -> _Body:
     return next(item for item in body["programme"] if item.get("slots", {}).get("key") == row.key)
 
 
-def _ticket_type_keys(event: EventOut, body: _Body, form: FormValues, title: str) -> list[str]:
-    """Return the ticket type keys for new rows, adding an add-on to `body` if necessary."""
-    tickets = [type_body for type_body in body["categories"] if type_body["addon_to"] is None]
+def _ticket_type_keys(event: EventOut, body: _Body, form: FormValues, addon_title: str) -> list[str]:
+    """Return the keys of the ticket types with which the new rows are booked.
+
+    An entry time belongs to the admission ticket itself. Any other slot is booked with an add-on, which is
+    added to `body` if necessary.
+    """
+    admission_types = [type_body for type_body in body["categories"] if type_body["addon_to"] is None]
     if form.text("kind") == AS_ENTRY_TIME:
         chosen = [
-            key for ticket in ticket_types(event) if form.text(f"for.{ticket.key}") for key in ticket.keys
+            key
+            for ticket_type in ticket_types(event)
+            if form.text(f"for.{ticket_type.key}")
+            for key in ticket_type.keys
         ]
-        return chosen or [ticket["key"] for ticket in tickets]
-    for ticket in tickets:
+        return chosen or [ticket_type["key"] for ticket_type in admission_types]
+    for ticket_type in admission_types:
         if form.text("kind") == SLOTS_ONLY:
             # With an empty list of days, the ticket is valid only for its booked slots.
-            ticket.setdefault("days", [])
+            ticket_type.setdefault("days", [])
     currency = currency_of(event)
     price = {"amount_minor": require_number(form.amount("price", currency), "price"), "currency": currency}
     slot_type_keys = {key for row in _slot_rows(body) for key in row["categories"]}
     for type_body in body["categories"]:
+        # Rows with the same price share an add-on. `addon_to == []` means that it goes with any ticket type.
         if type_body["key"] in slot_type_keys and type_body["addon_to"] == [] and type_body["price"] == price:
             return [type_body["key"]]
     key = unique_key("slots", {entry["key"] for entry in (*body["categories"], *body["pools"])})
+    # `_patch` sets the real capacity.
     body["pools"].append({"key": key, "capacity": 0})
     body["categories"].append(
         {
             "key": key,
-            "title": edited_text(None, title, form.language),
+            "title": edited_text(None, addon_title, form.language),
             "pools": [key],
             "addon_to": [],
             "price": price,
@@ -184,6 +195,7 @@ def _fill_item(item: _Body, times: RowTimes, form: FormValues, title: str, locat
 
 def _patch(event: EventOut, body: _Body) -> _Body:
     """Sort the programme, resize pools to match their slots, and return the changed fields."""
+    # Items after midnight (`next_date`) come last in their day.
     body["programme"].sort(
         key=lambda item: (item["day"], item.get("next_date", item["time"] < MORNING), item["time"])
     )
@@ -191,6 +203,8 @@ def _patch(event: EventOut, body: _Body) -> _Body:
     event_capacity = next((pool.capacity for pool in event.pools if pool.key == venue_pool(event)), 0)
     for pool in body["pools"]:
         old_capacity, new_capacity = _slot_capacity(before, pool["key"]), _slot_capacity(body, pool["key"])
+        # A pool follows its slots if it matched them before (12 slots for 2 people: 24), or if it gets its
+        # first slots and had no limit below the event's capacity.
         tracks_slots = pool["capacity"] == old_capacity or (
             not old_capacity and pool["capacity"] >= event_capacity
         )
@@ -199,25 +213,25 @@ def _patch(event: EventOut, body: _Body) -> _Body:
     return {name: value for name, value in body.items() if value != before.get(name)}
 
 
-def _slot_capacity(body: _Body, pool: str) -> int:
+def _slot_capacity(body: _Body, pool_key: str) -> int:
     """Return the total slot capacity of a pool's ticket types; 0 unless all of them need a slot.
 
     A type with empty `days` and no slots of its own admits only to slots booked as add-ons, so those slots
     count.
     """
     slot_type_keys = {key for row in _slot_rows(body) for key in row["categories"]}
-    addons = slot_type_keys & {
+    slot_addon_keys = slot_type_keys & {
         type_body["key"] for type_body in body["categories"] if type_body["addon_to"] is not None
     }
-    pool_types = set[str]()
+    pool_type_keys = set[str]()
     for type_body in body["categories"]:
-        if pool in type_body["pools"]:
-            pool_types |= (
-                addons
+        if pool_key in type_body["pools"]:
+            pool_type_keys |= (
+                slot_addon_keys
                 if type_body.get("days") == [] and type_body["key"] not in slot_type_keys
                 else {type_body["key"]}
             )
-    rows = [row for row in _slot_rows(body) if pool_types.intersection(row["categories"])]
-    if not pool_types <= slot_type_keys:
+    rows = [row for row in _slot_rows(body) if pool_type_keys.intersection(row["categories"])]
+    if not pool_type_keys <= slot_type_keys:
         return 0
     return sum(row["count"] * row["capacity"] for row in rows)

@@ -1,6 +1,10 @@
 """Console pages that list, add, edit and cancel an event's time slots, and show who booked them.
 
-A slot is a bookable time, such as an appointment. A row is the consecutive slots of one programme item.
+A slot is a bookable time, and a row is the consecutive slots of one programme item. For example, the row
+"Mathematics" at a parents' evening has twelve 10-minute slots from 17:00.
+
+The pages can also edit all occurrences of a recurring event at once. `event.id` is then the id of the series,
+which starts with `SERIES`.
 """
 
 from __future__ import annotations
@@ -16,7 +20,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names
 from veltrix.console.common.ticket_types import currency_of, ticket_types
 from veltrix.console.setup.settings_dialogs import programme_days
-from veltrix.console.tickets.form_values import Row
+from veltrix.console.tickets.form_values import Row as FormValues
 from veltrix.console.tickets.slot_forms import (
     AS_ADDON,
     AS_ENTRY_TIME,
@@ -54,12 +58,16 @@ class SlotPages:
     async def new(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         first_day = event.days[0] if event.days else event
+        # Suggest the hours of the first day (HH:MM), and at most one slot of the row per ticket (`once`).
         fields = {"time": first_day.starts_at[11:16], "until": first_day.ends_at[11:16], "once": "1"}
         if rows := await read_slot_rows(visitor, event):  # a new row usually has the same times
             *_, last_row = rows.values()
             fields = row_fields(event, last_row) | {"kind": _sale_mode(event, last_row)}
         return await _form(
-            visitor, event, None, fields | {f"for.{ticket.key}": "1" for ticket in ticket_types(event)}
+            visitor,
+            event,
+            None,
+            fields | {f"for.{ticket_type.key}": "1" for ticket_type in ticket_types(event)},
         )
 
     @console_form("/events/{event}/slots/new", "addSlots", Scope.WRITE)
@@ -68,7 +76,7 @@ class SlotPages:
         if "preview" in fields:
             return await _form(visitor, event, None, fields)
         with on_problem(_form, visitor, event, None, fields):
-            patch = add_rows_patch(event, Row(fields, {}), visitor.text["slots"]["category"])
+            patch = add_rows_patch(event, FormValues(fields, original={}), visitor.text["slots"]["category"])
             await _save(visitor, event, patch, fields)
         return visitor.redirect(_path(event), "saved")
 
@@ -96,12 +104,12 @@ class SlotPages:
             return await _form(visitor, event, row, fields)
         with on_problem(_form, visitor, event, row, fields):
             times = _submitted_times(event, row, fields)
-            patch = change_row_patch(event, Row(fields, {}), row.settings, times)
+            patch = change_row_patch(event, FormValues(fields, original={}), row.settings, times)
             if not has_confirmed(fields) and (
-                people := await _count_affected_orders(visitor, event, row, times, fields)
+                order_count := await _count_affected_orders(visitor, event, row, times, fields)
             ):
                 return ask_confirmation(
-                    visitor, event, fields, "move_slots", people, _format_times(visitor, event, times)
+                    visitor, event, fields, "move_slots", order_count, _format_times(visitor, event, times)
                 )
             await _save(visitor, event, patch, fields)
         return visitor.redirect(_path(event, row), "saved")
@@ -113,6 +121,7 @@ class SlotPages:
 
     @console_form(f"{_ROW_PATH}/cancel", "cancelSlots", Scope.WRITE)
     async def cancel(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        """Cancel one slot or the rest of a row. Slots that cannot have bookings are simply closed."""
         (event, row), slot_key = await _event_and_row(visitor), fields.get("slot", "")
         slots = _slots_to_cancel(visitor, event, row, slot_key)
         with on_problem(_cancel_dialog, visitor, event, row, slot_key):
@@ -123,6 +132,7 @@ class SlotPages:
                 # A slot's key has the form ROW/NUMBER.
                 numbers = [int(slot.key.rpartition("/")[2]) for slot in slots]
                 await _save(visitor, event, close_slots_patch(event, row.settings, numbers), fields)
+        # A draft drops a row once all its slots are closed, so the row's page may no longer exist.
         return visitor.redirect(_path(event, row if slot_key and event.status != "draft" else None), "saved")
 
 
@@ -132,10 +142,11 @@ def _path(event: EventOut, row: SlotRowView | None = None) -> str:
 
 def _sale_mode(event: EventOut, row: SlotRowView) -> str:
     """Return how the row's slots are sold: as entry times, as add-ons, or as the only thing to attend."""
-    tickets = [ticket_type for ticket_type in event.categories if ticket_type.addon_to is None]
-    if any(ticket.key in row.settings.categories for ticket in tickets):
+    admission_types = [ticket_type for ticket_type in event.categories if ticket_type.addon_to is None]
+    if any(ticket_type.key in row.settings.categories for ticket_type in admission_types):
         return AS_ENTRY_TIME
-    return SLOTS_ONLY if any(ticket.days == [] for ticket in tickets) else AS_ADDON
+    # A ticket with an empty list of days admits only to its booked slots.
+    return SLOTS_ONLY if any(ticket_type.days == [] for ticket_type in admission_types) else AS_ADDON
 
 
 def _can_have_bookings(event: EventOut) -> bool:
@@ -156,7 +167,10 @@ async def _event_and_row(visitor: Visitor) -> tuple[EventOut, SlotRowView]:
 
 
 def _slots_to_cancel(visitor: Visitor, event: EventOut, row: SlotRowView, slot_key: str) -> list[SlotOut]:
-    """Return the slot with this key or, without a key, the row's slots that are not over."""
+    """Return the slot with this key or, without a key, the row's slots that are not over.
+
+    If all slots are over, or the event cannot have bookings, the whole row is returned.
+    """
     if slot_key:
         return [slot for slot in row.slots if slot.key == slot_key]
     now_ms = visitor.fmt.now_ms if _can_have_bookings(event) else 0
@@ -171,6 +185,7 @@ async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields
 
 
 async def _bookings(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut]) -> list[SlotBooking]:
+    """Return the bookings of some slots of one row, by filtering all pages of that row's bookings."""
     keys = {slot.key for slot in slots}
     bookings = list[SlotBooking]()
     cursor = ""
@@ -187,7 +202,9 @@ async def _bookings(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut])
 
 def _submitted_times(event: EventOut, row: SlotRowView | None, fields: Fields) -> RowTimes:
     stays_on_day = row is not None and row.settings.day == fields.get("day")
-    return row_times(event, Row(fields, {}), row.slots[0].start_time if row and stays_on_day else "")
+    return row_times(
+        event, FormValues(fields, original={}), row.slots[0].start_time if row and stays_on_day else ""
+    )
 
 
 def _format_times(visitor: Visitor, event: EventOut, times: RowTimes) -> str:
@@ -232,6 +249,7 @@ async def _form(
     fallback = "title" if row else "titles"
     for pointer, text in visitor.faults(problem).items():
         name = _FORM_FIELD_BY_API_FIELD.get(api_field := pointer.rpartition("/")[2], api_field)
+        # The field `key` is the hidden idempotency key, which cannot show an error.
         faults[name if name in fields and name != "key" else fallback] = text
     times_preview = ""
     with suppress(Problem):  # invalid times are reported when the form is saved
@@ -246,7 +264,7 @@ async def _form(
         faults=faults,
         days=days or programme_days(visitor, event),
         currency=currency_of(event),
-        tickets=[ticket.last for ticket in ticket_types(event) if not ticket.is_extra],
+        tickets=[ticket_type.last for ticket_type in ticket_types(event) if not ticket_type.is_extra],
         resolved=times_preview,
     )
 

@@ -1,7 +1,11 @@
-"""View models of the Tickets page: a row for each ticket type, extra and code, and the open row's form.
+"""Prepares what the templates of the console's Tickets page show.
 
-A row's letter gives its kind: `t` ticket type, `x` extra (add-on), `c` access code, `b` code batch. A ticket
-type's `last` is its final price, and `steps` are earlier prices such as an early-bird price.
+The page lists a `RowView` for each ticket type, extra (add-on) and code, such as "Regular, €20, 12 of 100
+sold". The organizer can open one of them in an `Editor`, which starts with a few inputs and offers more on
+request. A letter gives each row's kind: `t` ticket type, `x` extra, `c` access code, `b` batch of codes.
+
+A ticket type's price can rise in steps. Its `steps` are the earlier prices, such as an early-bird price, and
+`last` is the final step, which also holds the type's settings.
 """
 
 from __future__ import annotations
@@ -142,63 +146,76 @@ class TicketsView:
             and not any(pool.key in self.days for pool in event.pools)
         )
         self._capacities = {pool.key: pool.capacity for pool in event.pools}
-        self._custom_vat_keys = {ticket.key for ticket in types_with_other_vat(event)}
+        self._custom_vat_keys = {ticket_type.key for ticket_type in types_with_other_vat(event)}
         self._codes = codes_of(event)
         types = ticket_types(event)
-        self.deleted_keys = {ticket.key for ticket in types if self._is_deleted(ticket)}
-        self._types = [ticket for ticket in types if ticket.key not in self.deleted_keys]
+        self.deleted_keys = {ticket_type.key for ticket_type in types if self._is_deleted(ticket_type)}
+        self._types = [ticket_type for ticket_type in types if ticket_type.key not in self.deleted_keys]
         self.names = {
-            ticket.key: Text(ticket.last.title.default, ticket.last.title.values).best(visitor.language)
-            for ticket in types
+            ticket_type.key: Text(ticket_type.last.title.default, ticket_type.last.title.values).best(
+                visitor.language
+            )
+            for ticket_type in types
         }
         # Whether any ticket type or extra can cost money.
-        self.costs = any(ticket.may_cost for ticket in self._types)
+        self.costs = any(ticket_type.may_cost for ticket_type in self._types)
         slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
         # Free extras that only serve to book a time slot are left out of the page's list of extras.
-        self.free_slot_extras = slot_type_keys - {ticket.key for ticket in types if ticket.may_cost}
+        self.free_slot_extras = slot_type_keys - {
+            ticket_type.key for ticket_type in types if ticket_type.may_cost
+        }
         self.rows = {
-            "t": [self._ticket_row("t", ticket) for ticket in self._types if not ticket.is_extra],
-            "x": [self._ticket_row("x", ticket) for ticket in self._types if ticket.is_extra],
+            "t": [
+                self._ticket_row("t", ticket_type) for ticket_type in self._types if not ticket_type.is_extra
+            ],
+            "x": [self._ticket_row("x", ticket_type) for ticket_type in self._types if ticket_type.is_extra],
             **{
                 letter: [self._code_row(letter, code, number) for number, code in enumerate(codes, 1)]
                 for letter, codes in self._codes.items()
             },
         }
 
-    def editor(self, row: Row, fields: Fields, faults: Collection[str]) -> Editor:
-        letter = row.prefix[0]
-        key = row.text("key")
-        requested = row.text("options").split()
-        checked_types = [name for name in self.names if row.text(f"for.{name}")]
+    def editor(self, form_row: Row, fields: Fields, faults: Collection[str]) -> Editor:
+        """Return the editor for the open row, whose field values are `form_row`.
+
+        An optional input is shown if it has a value or an error, or if the organizer has requested it.
+        """
+        letter = form_row.prefix[0]
+        key = form_row.text("key")
+        requested = form_row.text("options").split()
+        checked_types = [name for name in self.names if form_row.text(f"for.{name}")]
         # The option `for` selects ticket types. A code for a single type uses the field `only` instead.
         used_options = {"for"} if len(checked_types) > (0 if letter == "x" else 1) else set()
-        if any(row.text(f"day.{day}") for day in self.days) or f"{row.prefix}days" in faults:
+        if any(form_row.text(f"day.{day}") for day in self.days) or f"{form_row.prefix}days" in faults:
             used_options.add("days")
-        has_own_vat = key in self._custom_vat_keys or "tax" in requested or f"{row.prefix}tax" in faults
-        for option, names in _OPTIONAL_INPUTS[letter].items():
-            if any(row.text(name) or row.prefix + name in faults for name in names):
+        has_own_vat = key in self._custom_vat_keys or "tax" in requested or f"{form_row.prefix}tax" in faults
+        for option, field_names in _OPTIONAL_INPUTS[letter].items():
+            if any(form_row.text(name) or form_row.prefix + name in faults for name in field_names):
                 used_options.add(option)
+        # The tax field also has a value when it merely repeats the event's VAT rate, which is no reason to
+        # show it.
         used_options = used_options - {"tax"} | ({"tax"} if has_own_vat else set())
         options = [
             option for option in _OPTIONAL_INPUTS[letter] if option in used_options or option in requested
         ]
         steps = {
             name: name in requested or any(step.text(part) for part in STEP_FIELDS)
-            for step in row.rows("s")
-            if (name := step.prefix.removeprefix(row.prefix).rstrip("."))
+            for step in form_row.rows("s")
+            if (name := step.prefix.removeprefix(form_row.prefix).rstrip("."))
         }
         siblings = (
             {} if key else {f"{other.prefix}key": other.text("key") for other in Row(fields, {}).rows(letter)}
         )
+        # A rate of 0 is formatted as an empty field, which must not fall back to the event's rate.
         default_tax = (
-            "0" if key in self._custom_vat_keys else percent_text(vat_rate(self._event), row.language)
+            "0" if key in self._custom_vat_keys else percent_text(vat_rate(self._event), form_row.language)
         )
         return Editor(
-            letter,
-            row.prefix,
-            next((view for view in self.rows[letter] if view.key == key), None),
-            options,
-            [
+            letter=letter,
+            prefix=form_row.prefix,
+            row=next((view for view in self.rows[letter] if view.key == key), None),
+            options=options,
+            more_options=[
                 *(["step"] if letter == "t" else []),
                 *(
                     name
@@ -206,10 +223,10 @@ class TicketsView:
                     if name not in options and name not in self._unavailable_options
                 ),
             ],
-            steps,
-            {name: text for name, text in siblings.items() if text},
-            row.text("tax") or default_tax,
-            next(iter(checked_types), ""),
+            steps=steps,
+            siblings={name: text for name, text in siblings.items() if text},
+            tax=form_row.text("tax") or default_tax,
+            only=next(iter(checked_types), ""),
         )
 
     def pools(self, fields: Fields) -> dict[str, str]:
@@ -217,7 +234,9 @@ class TicketsView:
         labels = {}
         for row in Row(fields, {}).rows("p"):
             pool = row.text("key")
-            type_names = [self.names[ticket.key] for ticket in self._types if pool in ticket.last.pools]
+            type_names = [
+                self.names[ticket_type.key] for ticket_type in self._types if pool in ticket_type.last.pools
+            ]
             is_venue_pool = pool == venue_pool(self._event)
             names = self._words["all_tickets"] if is_venue_pool else ", ".join(type_names) or pool
             labels[row.prefix] = self.days.get(pool, names)
@@ -249,75 +268,78 @@ class TicketsView:
             parts.append(words["per_person"].format(count=event.seats_per_person))
         return ", ".join([*parts, *([words["one_order"]] if event.one_per_email else [])])
 
-    def _ticket_row(self, letter: str, ticket: SteppedTicketType) -> RowView:
-        last = ticket.last
+    def _ticket_row(self, letter: str, ticket_type: SteppedTicketType) -> RowView:
+        """Build the row of a ticket type or extra.
+
+        Sales and limits count seats, so a group ticket divides them.
+        """
+        final_step = ticket_type.last
         return RowView(
-            f"{letter}-{ticket.key}",
-            ticket.key,
-            self.names[ticket.key],
-            " · ".join(self._details(ticket)),
-            sum(self._sales.taken.get(key, 0) for key in ticket.keys) // ticket.seat_count,
-            seat_limit(self._event, ticket, self._types) // ticket.seat_count,
-            self._price(last),
-            list(self._badges(ticket)),
-            is_over(last.closes_at, self._fmt.now_ms),
+            name=f"{letter}-{ticket_type.key}",
+            key=ticket_type.key,
+            title=self.names[ticket_type.key],
+            detail=" · ".join(self._details(ticket_type)),
+            sold=sum(self._sales.taken.get(key, 0) for key in ticket_type.keys) // ticket_type.seat_count,
+            most=seat_limit(self._event, ticket_type, self._types) // ticket_type.seat_count,
+            price=self._price(final_step),
+            badges=list(self._badges(ticket_type)),
+            is_off_sale=is_over(final_step.closes_at, self._fmt.now_ms),
         )
 
-    def _badges(self, ticket: SteppedTicketType) -> Iterator[Badge]:
-        if ticket.last.needs_approval:
+    def _badges(self, ticket_type: SteppedTicketType) -> Iterator[Badge]:
+        if ticket_type.last.needs_approval:
             yield Badge(self._words["badge_approval"], "plain")
-        if is_over(ticket.last.closes_at, self._fmt.now_ms):
+        if is_over(ticket_type.last.closes_at, self._fmt.now_ms):
             yield Badge(self._words["badge_off"], "plain")
-        elif ticket.last.hidden or ticket.key in self._locked_keys:
+        elif ticket_type.last.hidden or ticket_type.key in self._locked_keys:
             codes = [code for codes in self._codes.values() for code in codes]
+            # Warn if no code unlocks the type. A locking code that lists no types applies to all of them.
             has_code = any(
-                ticket.key in code.categories or (code.locks and not code.categories) for code in codes
+                ticket_type.key in code.categories or (code.locks and not code.categories) for code in codes
             )
             yield (
                 Badge(self._words["badge_code"], "plain") if has_code else Badge(self._words["badge_no_code"])
             )
 
-    def _price(self, ticket_type: CategoryOut) -> str:
-        currency = ticket_type.price.currency
-        if ticket_type.minimum_minor is None:
-            return self._fmt.price(ticket_type.price.amount_minor, currency)
-        minimum = self._fmt.money(ticket_type.minimum_minor, currency)
-        return str(
-            self._words["price_from" if ticket_type.minimum_minor else "price_open"].format(least=minimum)
-        )
+    def _price(self, step: CategoryOut) -> str:
+        currency = step.price.currency
+        if step.minimum_minor is None:
+            return self._fmt.price(step.price.amount_minor, currency)
+        minimum = self._fmt.money(step.minimum_minor, currency)
+        return str(self._words["price_from" if step.minimum_minor else "price_open"].format(least=minimum))
 
-    def _details(self, ticket: SteppedTicketType) -> Iterator[str]:
+    def _details(self, ticket_type: SteppedTicketType) -> Iterator[str]:
         words = self._words
-        last = ticket.last
+        final_step = ticket_type.last
         fmt = self._fmt
         zone = self._event.time_zone
-        if last.summary:
-            yield Text(last.summary.default, last.summary.values).best(fmt.language)
-        if last.admits != 1:
-            yield admits_text(last.admits, fmt.language)
-        if len(self.areas) > 1 and (area := self.areas.get(area_of(self._event, ticket))):
+        if final_step.summary:
+            yield Text(final_step.summary.default, final_step.summary.values).best(fmt.language)
+        if final_step.admits != 1:
+            yield admits_text(final_step.admits, fmt.language)
+        if len(self.areas) > 1 and (area := self.areas.get(area_of(self._event, ticket_type))):
             yield words["in_area"].format(area=area)
-        if last.days:
-            yield ", ".join(self.days[key] for key in last.days)
-        for step in ticket.steps:
+        if final_step.days:
+            yield ", ".join(self.days[key] for key in final_step.days)
+        for step in ticket_type.steps:
             if not is_over(step.closes_at, fmt.now_ms):
                 end_conditions = [fmt.deadline(step.closes_at, zone)] if step.closes_at else []
-                if pool := step_pool(step, last):
+                if pool := step_pool(step, final_step):
                     end_conditions.append(
-                        words["first"].format(count=self._capacities[pool] // ticket.seat_count)
+                        words["first"].format(count=self._capacities[pool] // ticket_type.seat_count)
                     )
                 yield f"{self._price(step)} {words['or'].join(end_conditions)}".strip()
-        if last.opens_at and not is_over(last.opens_at, fmt.now_ms):
-            yield words["sale_starts"].format(time=fmt.when(last.opens_at, zone, short=True))
-        if last.closes_at and not is_over(last.closes_at, fmt.now_ms):
-            yield fmt.deadline(last.closes_at, zone)
-        alternatives = sum(other.last.group == last.group for other in self._types)
-        if last.group and alternatives > 1:
+        if final_step.opens_at and not is_over(final_step.opens_at, fmt.now_ms):
+            yield words["sale_starts"].format(time=fmt.when(final_step.opens_at, zone, short=True))
+        if final_step.closes_at and not is_over(final_step.closes_at, fmt.now_ms):
+            yield fmt.deadline(final_step.closes_at, zone)
+        alternatives = sum(other.last.group == final_step.group for other in self._types)
+        if final_step.group and alternatives > 1:
             yield words["one_of"].format(count=alternatives)
-        if names := self._names_of(last.addon_to or ()):
+        if names := self._names_of(final_step.addon_to or ()):
             yield words["goes_with"].format(tickets=names)
-        if ticket.key in self._custom_vat_keys:
-            rate = last.tax_percent
+        if ticket_type.key in self._custom_vat_keys:
+            rate = final_step.tax_percent
             yield words["own_vat"].format(rate=self._percent(rate)) if rate else words["no_vat"]
 
     def _code_row(self, letter: str, code: Code, number: int) -> RowView:
@@ -328,12 +350,12 @@ class TicketsView:
             details.append(self._words["until_day"].format(day=day))
         unnamed = self._words["code_named" if letter == "c" else "batch_named"].format(number=number)
         return RowView(
-            f"{letter}-{key_of(code)}",
-            key_of(code),
-            text or code.label or unnamed,
-            " · ".join(filter(None, details)),
-            code.used or 0,
-            (code.uses or 0) if isinstance(code, AccessCodeOut) else code.count,
+            name=f"{letter}-{key_of(code)}",
+            key=key_of(code),
+            title=text or code.label or unnamed,
+            detail=" · ".join(filter(None, details)),
+            sold=code.used or 0,
+            most=(code.uses or 0) if isinstance(code, AccessCodeOut) else code.count,
             link=link_with_code(self._event, text) if text else "",
         )
 
@@ -343,7 +365,9 @@ class TicketsView:
         currency = currency_of(self._event)
         targets = self._names_of(code.categories) or words["everything"]
         if discount is None:
-            locked = self._locked_keys | {ticket.key for ticket in self._types if ticket.last.hidden}
+            locked = self._locked_keys | {
+                ticket_type.key for ticket_type in self._types if ticket_type.last.hidden
+            }
             unlocked = targets if code.locks else self._names_of(locked & {*code.categories})
             return str(words["unlocks"].format(what=unlocked) if unlocked else words["kind_none"])
         if discount.percent is not None:
@@ -363,11 +387,16 @@ class TicketsView:
     def _percent(self, percent: float) -> str:
         return percent_text(percent, self._fmt.language) or "0"
 
-    def _is_deleted(self, ticket: SteppedTicketType) -> bool:
-        """Whether a ticket type counts as deleted: hidden, off sale and without tickets."""
-        last = ticket.last
-        removed = last.hidden and last.needs_code and is_over(last.closes_at, self._fmt.now_ms)
-        return removed and not any(self._sales.taken_or_waitlisted.get(key) for key in ticket.keys)
+    def _is_deleted(self, ticket_type: SteppedTicketType) -> bool:
+        """Whether a ticket type counts as deleted: hidden, off sale and without tickets.
+
+        A published type cannot be removed from the event, so deleting leaves it in this state.
+        """
+        final_step = ticket_type.last
+        removed = (
+            final_step.hidden and final_step.needs_code and is_over(final_step.closes_at, self._fmt.now_ms)
+        )
+        return removed and not any(self._sales.taken_or_waitlisted.get(key) for key in ticket_type.keys)
 
 
 def link_with_code(event: EventOut, code: str) -> str:

@@ -1,10 +1,14 @@
-"""A registration's account: the charges for its tickets, and the allocation of each payment to pots.
+"""The account of a registration: what its tickets cost, and what each part of each payment is for.
 
-A pot is a bookkeeping category that says what money is for (see `Pot`). Each successive holder of a
-registration's tickets has a separate `order` id here, so that their money stays apart.
+Ada registers for a €50 ticket and pays €60. Her account then has a `TicketCharge` of €50, a `ReceivedPayment`
+of €60, and two `Funds` that divide the payment by purpose (`Pot`): €50 in `PRICE`, and €10 in `OWED`, to be
+refunded.
 
-An account holds only the current state; each change is a journal row (`journal.py`). Amounts are in minor
-units of the registration's currency, and `seat` fields hold ticket numbers.
+If Ada transfers the ticket to Ben, the account stays the same one, but Ben gets an `order` id of his own.
+Each payment names its payer's order, so that Ada's €10 never pay for something that Ben adds.
+
+An account holds only the current state, and `journal.py` derives the history. Amounts are in minor currency
+units, such as cents. Fields named `seat` hold a ticket's number.
 
 The `array_like` types cannot get new fields: even a default is serialized, so replaying an existing command
 log would give different bytes. Add a field to `Account` instead, which omits defaults.
@@ -59,7 +63,10 @@ class Pot(StrEnum):
 
 
 Rates = tuple[tuple[int, int], ...]
-"""The VAT rates of a price in hundredths of a percent, each with its weight."""
+"""Pairs of a VAT rate (in hundredths of a percent) and its weight in a price.
+
+`((700, 1000), (1900, 4000))` taxes a fifth of the price at 7%, and the rest at 19%.
+"""
 
 
 class TicketCharge(Struct, frozen=True, array_like=True, gc=False):
@@ -207,16 +214,20 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
         def real_funds(parts: tuple[Funds, ...]) -> tuple[Funds, ...]:
             return tuple(part for part in parts if part.payment not in test_ids)
 
-        covered = Counter[tuple[int, str, Pot]]()
+        # Funds pay the charge that has the same ticket, order and pot.
+        test_paid_minor = Counter[tuple[int, str, Pot]]()
         for funds in self.funds:
             if funds.payment in test_ids:
-                covered[funds.seat, funds.order, funds.pot] += funds.amount_minor
+                test_paid_minor[funds.seat, funds.order, funds.pot] += funds.amount_minor
         return replace(
             self,
             charges=tuple(
                 replace(charge, amount_minor=rest_minor)
                 for charge in self.charges
-                if (rest_minor := charge.amount_minor - covered[charge.seat, charge.order, charge.pot]) > 0
+                if (
+                    rest_minor := charge.amount_minor - test_paid_minor[charge.seat, charge.order, charge.pot]
+                )
+                > 0
             ),
             funds=real_funds(self.funds),
             payments=tuple(payment for payment in self.payments if payment.id not in test_ids),
@@ -237,27 +248,31 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
         return self.total_minor() - self.funds_minor(Pot.PRICE, Pot.FEE)
 
     def spendable_minor(self) -> int:
-        """Return the money available for prices and fees, excluding what previous holders are owed."""
-        own_payments = self._own_payments()
+        """Return the money that can pay for the registration's prices and fees.
+
+        Money that already does so, or has just arrived, counts whoever paid it. Refundable money counts only
+        if the current holder paid it and the refund is not yet being sent.
+        """
+        holder_payment_ids = self._current_holder_payment_ids()
         return sum(
             funds.amount_minor
             for funds in self.funds
             if funds.pot in (Pot.PRICE, Pot.FEE, Pot.UNASSIGNED)
-            or (funds.pot is not Pot.SENDING and funds.payment in own_payments)
+            or (funds.pot is not Pot.SENDING and funds.payment in holder_payment_ids)
         )
 
     def undecided_of_previous_holders(self, ticket_numbers: Container[int]) -> list[Funds]:
         """Return previous holders' undecided funds for these tickets, and those that arrived too late to
         pay for any ticket.
         """
-        own_payments = self._own_payments()
+        holder_payment_ids = self._current_holder_payment_ids()
         return [
             funds
             for funds in self.funds
             if funds.pot is Pot.UNDECIDED
-            and funds.payment not in own_payments
+            and funds.payment not in holder_payment_ids
             and (not funds.seat or funds.seat in ticket_numbers)
         ]
 
-    def _own_payments(self) -> set[str]:
+    def _current_holder_payment_ids(self) -> set[str]:
         return {payment.id for payment in self.payments if payment.payer == self.order}

@@ -1,9 +1,15 @@
-"""Derives the rows of the journal, the immutable bookkeeping history, by comparing two account states.
+"""Derives bookkeeping rows by comparing a registration's account before and after a change.
 
-A `Charge` changes what an order must pay. An `Entry` moves money between pots, the bookkeeping categories of
-`Pot`. Each fact (a recorded change of a registration) carries its rows, so all rows of a registration add up
-to its account without test payments. A correction is a new row. Rows hold ids, amounts and days, but no names
-or free text. `seat` fields hold ticket numbers, and `tax_bp` is a VAT rate in basis points.
+An account divides each payment into pots, which say what the money is for. The journal is the account's
+history: a `Charge` row changes what a buyer's order must pay, and an `Entry` row moves money between pots.
+Ordering a €50 ticket gives a charge of €50. Paying €60 for it gives two entries: €50 from `OUTSIDE` to
+`PRICE`, and €10 from `OUTSIDE` to `OWED`, to be refunded.
+
+To find these entries, `_changes` computes the differences (`OUTSIDE` -60, `PRICE` +50, `OWED` +10), and
+`_pair_sides` matches the losses with the gains.
+
+A registration's rows add up to its account without test payments. Rows never change, and hold no names or
+free text; a correction is a new row. `seat` is a ticket's number, and `tax_bp` a VAT rate in basis points.
 """
 
 from __future__ import annotations
@@ -99,15 +105,18 @@ class Entry(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Totals(NamedTuple):
-    """The sums of journal rows. Reversals lower `received_minor`, and failed refunds `returned_minor`.
-    `due_minor` and `refund_minor` are the amounts that statements call due and refundable.
-    `withdrawn_minor` is chargebacks less their reversals."""
+    """The sums of journal rows."""
 
     received_minor: int = 0
+    """Payments, less those that were reversed as mistakes."""
     returned_minor: int = 0
+    """Refunds that were sent, less those that came back."""
     due_minor: int = 0
+    """Prices and fees that are still unpaid."""
     refund_minor: int = 0
+    """Money whose refund is undecided, owed or being sent."""
     withdrawn_minor: int = 0
+    """Chargebacks, less their reversals."""
 
     def plus(self, *others: Totals) -> Totals:
         return Totals(*map(sum, zip(self, *others, strict=True)))
@@ -138,12 +147,14 @@ def totals_of(row: Charge | Entry) -> Totals:
 
 
 class _Side(NamedTuple):
-    """The source or target of an entry. External sides have no order, and determine the entry's kind."""
+    """A place that money leaves or enters: the origin or the target of an entry."""
 
     pot: Pot
     seat: int = 0
     order: str = ""
+    """Empty for a side outside the account, such as the payer."""
     kind: EntryKind = EntryKind.ALLOCATION
+    """The entry's kind, which the outside end determines. Within an order, an entry is an allocation."""
     refund: Refund | None = None
 
 
@@ -172,6 +183,7 @@ def entries_between(before: Account, after: Account, today: str) -> tuple[Entry,
     """
     if not after.test_payments:
         return _real_entries(before.without_test_payments(), after, today)
+    # Leave the reversed payments out of both states, so that the comparison does not book them again.
     corrected = replace(before, test_payments=before.test_payments + after.test_payments)
     reversals = _reversals(before.without_test_payments(), after.test_payments, today)
     return (
@@ -188,14 +200,15 @@ def _reversals(account: Account, test_ids: tuple[str, ...], today: str) -> Itera
         if funds.payment in test_ids:
             origin = _Side(funds.pot, funds.seat, funds.order)
             yield from _entries(payments[funds.payment], origin, outside, funds.amount_minor, today)
+    # Reverse their chargebacks too, except for the part that funds have already offset.
     reversed_disputes = tuple(
         Dispute(dispute.payment, dispute.offset_minor)
         for dispute in account.disputes
         if dispute.payment in test_ids
     )
-    for payment, sides in _chargebacks(account, replace(account, disputes=reversed_disputes)):
+    for payment_id, sides in _chargebacks(account, replace(account, disputes=reversed_disputes)):
         for origin, target, amount_minor in _pair_sides(sides):
-            yield from _entries(payments[payment], origin, target, amount_minor, today)
+            yield from _entries(payments[payment_id], origin, target, amount_minor, today)
 
 
 def _real_entries(before: Account, after: Account, today: str) -> tuple[Entry, ...]:
@@ -224,12 +237,12 @@ def _chargebacks(before: Account, after: Account) -> Iterator[tuple[str, Counter
 def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
     """Return the change of each side, by payment. The changes of a payment add up to zero."""
     changes: dict[str, Counter[_Side]] = {}
-    arrived, refunded = Counter[str](), Counter[tuple[str, str]]()
+    arrived_by_payment, refunded_by_payment_and_refund = Counter[str](), Counter[tuple[str, str]]()
     refunds: dict[str, Refund] = {}
     for sign, account in ((-1, before), (1, after)):
         for payment in account.payments:
             changes.setdefault(payment.id, Counter())
-            arrived[payment.id] += sign * payment.arrived_minor
+            arrived_by_payment[payment.id] += sign * payment.arrived_minor
         for funds in account.funds:
             changes[funds.payment][_Side(funds.pot, funds.seat, funds.order)] += sign * funds.amount_minor
         for dispute in account.disputes:
@@ -237,13 +250,13 @@ def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
         for refund in account.refunds:
             refunds[refund.id] = refund
             for part in refund.parts if refund.status is RefundStatus.SENT else ():
-                refunded[part.payment, refund.id] += sign * part.amount_minor
-    for (payment_id, refund_id), amount_minor in refunded.items():
+                refunded_by_payment_and_refund[part.payment, refund.id] += sign * part.amount_minor
+    for (payment_id, refund_id), amount_minor in refunded_by_payment_and_refund.items():
         kind = EntryKind.REFUND if amount_minor > 0 else EntryKind.REFUND_FAILED
         changes[payment_id][_Side(Pot.OUTSIDE, kind=kind, refund=refunds[refund_id])] += amount_minor
     for payment_id, sides in changes.items():
-        kind = EntryKind.PAYMENT if arrived[payment_id] > 0 else EntryKind.REVERSAL
-        sides[_Side(Pot.OUTSIDE, kind=kind)] -= arrived[payment_id]
+        kind = EntryKind.PAYMENT if arrived_by_payment[payment_id] > 0 else EntryKind.REVERSAL
+        sides[_Side(Pot.OUTSIDE, kind=kind)] -= arrived_by_payment[payment_id]
         # Any remaining difference is money that moved to or from another registration.
         sides[_TRANSIT] -= sides.total()
     return changes
@@ -254,6 +267,7 @@ def _pair_sides(sides: Counter[_Side]) -> Iterator[tuple[_Side, _Side, int]]:
     origins = [side for side, change_minor in sides.items() if change_minor < 0]
     targets = [side for side, change_minor in sides.items() if change_minor > 0]
     pairs = [(origin, target) for origin in origins for target in targets]
+    # False sorts first, so pairs within one ticket are matched before all others.
     for origin, target in sorted(pairs, key=lambda pair: not pair[0].seat or pair[0].seat != pair[1].seat):
         if amount_minor := min(-sides[origin], sides[target]):
             sides[origin] += amount_minor
@@ -271,22 +285,23 @@ def _entries(
         return
     external_side = target if origin.order else origin
     refund = external_side.refund
+    # A payment or refund may be recorded days after the money moved. Any other entry is dated today.
     day = ""
     if external_side.kind is EntryKind.PAYMENT:
         day = payment.day
     elif external_side.kind is EntryKind.REFUND and refund is not None:
         day = refund.day
     yield Entry(
-        origin.order or target.order or payment.payer,
-        external_side.kind,
-        payment.id,
-        payment.payer,
-        payment.source if refund is None else refund.source,
-        amount_minor,
-        origin.pot,
-        origin.seat,
-        target.pot,
-        target.seat,
-        day or today,
-        "" if refund is None else refund.id,
+        order=origin.order or target.order or payment.payer,
+        kind=external_side.kind,
+        payment=payment.id,
+        payer=payment.payer,
+        source=payment.source if refund is None else refund.source,
+        amount_minor=amount_minor,
+        from_pot=origin.pot,
+        from_seat=origin.seat,
+        to_pot=target.pot,
+        to_seat=target.seat,
+        day=day or today,
+        refund="" if refund is None else refund.id,
     )
