@@ -1,5 +1,9 @@
-"""Messages (mails that an organizer writes to a group of attendees): their stored form, the API's request and
-response bodies, and their validation."""
+"""The API bodies, stored form and validation of messages, which are mails from an organizer to attendees.
+
+For example, an organizer posts a `MessageIn` that says "Please pay", to go to all unpaid registrations 48
+hours before the event. It is stored in a `Message`, together with the sending state that a background job
+updates. The API shows both as a `MessageOut`.
+"""
 
 from __future__ import annotations
 
@@ -70,10 +74,12 @@ class MessageWords(msgspec.Struct, forbid_unknown_fields=True):
 
 
 _Short = Annotated[str, Meta(max_length=64)]
+# Selects the recipients by the query parameters of the registration list.
 Group = Annotated[
     dict[_Short, Annotated[str, Meta(max_length=500)]],
     Meta(max_length=16, examples=[{"status": "waitlisted"}]),
 ]
+# The subject and text by language tag, such as "en".
 Texts = Annotated[
     dict[Annotated[str, Meta(max_length=35)], MessageWords],
     Meta(min_length=1, max_length=limits.MESSAGE_LANGUAGES_MAX),
@@ -96,7 +102,9 @@ class MessageIn(msgspec.Struct, forbid_unknown_fields=True):
     guests: bool = True
     send: Send | None = None
     earlier: Annotated[list[_Short], Meta(max_length=limits.EARLIER_EVENTS_MAX)] | UnsetType = UNSET
+    # Whether the recipients also see the message on their order pages.
     pinned: bool | UnsetType = UNSET
+    # For a recurring event, which other dates' attendees also get the message.
     dates: MessageDates | UnsetType = UNSET
 
 
@@ -113,7 +121,7 @@ class Message(msgspec.Struct):
     job: str = ""
     """The id of the background job that sends the message."""
     number: int = 0
-    """The number of the notification service's task that stores the text; 0 until sending begins."""
+    """The number under which the text is queued and its mails are counted; 0 until sending begins."""
     began_ms: int = 0
     ended_ms: int = 0
     people: int = 0
@@ -123,7 +131,7 @@ class Message(msgspec.Struct):
     after_cancellation: bool | None = None
     """Whether the event was already cancelled when the message was last saved.
 
-    None if release 0.7.0 or older saved it.
+    A cancellation stops only messages that were saved before it. None if saved by release 0.7.0 or older.
     """
 
 
@@ -208,18 +216,19 @@ def message_out(record: Record[Message], event: Event) -> MessageOut:
 
 
 def deliveries_out(status_counts: Mapping[NoticeStatus, int], unsent: int = 0) -> MessageDeliveries:
-    """Group the counts of internal delivery statuses into the totals that the API shows.
+    """Group the numbers of mails in each delivery status into the totals that the API shows.
 
-    `unsent` is the number of accepted mails that were only written to files.
+    Without a mail server, mails are written to files and still get the status ACCEPTED. `unsent` counts those
+    mails, so that they are not reported as delivered.
     """
     given_up = (NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.EXPIRED)
     waiting = (NoticeStatus.PENDING, NoticeStatus.ATTEMPTING, NoticeStatus.UNKNOWN)
     return MessageDeliveries(
-        max(0, status_counts.get(NoticeStatus.ACCEPTED, 0) - unsent),
-        sum(status_counts.get(status, 0) for status in given_up),
-        status_counts.get(NoticeStatus.SUPPRESSED, 0),
-        sum(status_counts.get(status, 0) for status in waiting),
-        unsent,
+        delivered=max(0, status_counts.get(NoticeStatus.ACCEPTED, 0) - unsent),
+        refused=sum(status_counts.get(status, 0) for status in given_up),
+        suppressed=status_counts.get(NoticeStatus.SUPPRESSED, 0),
+        waiting=sum(status_counts.get(status, 0) for status in waiting),
+        unsent=unsent,
     )
 
 
@@ -236,13 +245,13 @@ def message_due_ms(send: Send, event: Event) -> int:
 def recipient_filter(body: MessageIn) -> dict[str, str]:
     """Return the query parameters that select a message's recipients.
 
-    By default they match all active registrations except undecided applications.
+    By default they match all active registrations, except those that await the organizer's approval.
     """
     return {"status": ",".join(sorted(ACTIVE - {RegistrationStatus.APPLIED})), **body.to}
 
 
 def message_drafts(texts: Mapping[str, MessageWords]) -> list[Draft]:
-    """A message's texts as drafts of mails."""
+    """Convert a message's texts to mail templates that can be rendered, one for each language."""
     return [
         Draft(NoticeKind.MESSAGE, canonical_tag(locale), words.subject, words.text)
         for locale, words in texts.items()
@@ -251,6 +260,7 @@ def message_drafts(texts: Mapping[str, MessageWords]) -> list[Draft]:
 
 def validate_message_texts(previews: Previews, texts: Mapping[str, MessageWords]) -> Iterator[FieldFault]:
     for locale, draft in zip(texts, message_drafts(texts), strict=True):
+        # A JSON Pointer (RFC 6901) escapes "~" and "/".
         pointer = f"/texts/{locale.replace('~', '~0').replace('/', '~1')}"
         for name, value in (("subject", draft.subject), ("text", draft.text)):
             if not value.strip():

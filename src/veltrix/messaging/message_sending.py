@@ -1,8 +1,9 @@
 """The background job that mails an organizer's message, such as "The entrance has moved", to attendees.
 
-The job sends no mail itself. It queues numbered tasks (`AdminAction`) for the notification service: first one
-with the encrypted text, then one for each batch of recipients. The next batch waits while the mail queue has
-a backlog, so that other mail has priority.
+The job sends no mail itself, but queues numbered actions (`AdminAction`) for the notification service. For
+example, action 7 stores the encrypted text, and `Message.number` becomes 7. Action 8 then says "send text 7
+to these 20 people", action 9 names the next 40, and so on. Each batch waits while the mail queue has a
+backlog, so that other mail has priority.
 
 A step may be repeated after a crash. Nobody gets a second mail, because the notification service keeps only
 one delivery record per message and recipient.
@@ -83,16 +84,19 @@ class MessageProgress(msgspec.Struct, omit_defaults=True):
     portion: int = 0
     """The size of the next batch; 0 before the first batch."""
     last_arrival: int | UnsetType = msgspec.field(default=UNSET, name="after")
-    """The arrival number (position in request order) of the last registration handled.
+    """The cursor: the position, in order of arrival, of the last registration handled.
 
-    UNSET or -1 at the start of an event.
+    UNSET and -1 both mean that no registration of the current event has been handled.
     """
     last_action: int = msgspec.field(default=0, name="action")
     """The number of the admin action that queued the last batch."""
     event_index: int = msgspec.field(default=0, name="place")
     """For a message to the attendees of past events, the index of the event that is being handled."""
     dates: list[str] = []
-    """For a message to several events of a series, the ids of the remaining events, the current one first."""
+    """For a message to several dates of a recurring event, the remaining dates, the current one first.
+
+    Each date is an event of its own, so these are event ids.
+    """
 
 
 _Context = JobContext[MessageParams, MessageProgress]
@@ -193,18 +197,19 @@ class MessageSender:
         record = await self.records.get(context.organizer, params.message)
         if record is None or record.value.turn < params.turn:
             return self._wait_until_saved(context)
-        if record.value.turn > params.turn:
+        if record.value.turn > params.turn:  # the message was edited after this job was started
             return None
         event = (await self._event_cache.find(context.event)).event
         if record.value.status is MessageStatus.SCHEDULED:
             return await self._begin(record, event)
         if record.value.status is not MessageStatus.SENDING:
             return None
-        # `body.earlier` lists past events whose attendees get the message, instead of this event's attendees.
         if wait_ms := await self._backlog_wait_ms(context):
+            # Count the registrations early, so that the API can report them as waiting.
             if not (context.job.total or record.value.body.earlier):
                 context.job.total = len(await self._registration_ids(event, record.value))
             return self._ports.clock.now_ms() + wait_ms
+        # `body.earlier` lists past events whose attendees get the message, instead of this event's attendees.
         send = self._send_past_attendee_batch if record.value.body.earlier else self._send_batch
         return await send(context, record, event)
 
@@ -226,6 +231,7 @@ class MessageSender:
             stopped = msgspec.structs.replace(
                 message, status=MessageStatus.STOPPED, reason=reason, ended_ms=now_ms
             )
+            # `change` returns None after a concurrent write. The step is then repeated.
             return None if await self.records.change(record, stopped) else now_ms
         due_ms = message_due_ms(send, event)
         if due_ms > now_ms:
@@ -250,7 +256,7 @@ class MessageSender:
             ]
         texts = tuple(MessageText(draft.locale, draft.subject, draft.text) for draft in drafts)
         before_start = body.send is not None and body.send.when is When.BEFORE_START
-        content = MessageContent(texts, event.spec.starts_ms() if before_start else 0)
+        content = MessageContent(texts, expires_ms=event.spec.starts_ms() if before_start else 0)
         payload = encrypt_secret(
             msgspec.msgpack.encode(content),
             self._notification.secret_key,
@@ -258,9 +264,11 @@ class MessageSender:
             event.organizer,
             AdminActionKind.MESSAGE,
         )
-        # This idempotency key makes a repeated step return the same action.
-        request = f"{record.id} {record.document.version}"
-        return await self._queue_action(event, NoticeFilter(event=event.id), payload=payload, request=request)
+        # A repeated step has the same key, and therefore gets the same action.
+        idempotency_key = f"{record.id} {record.document.version}"
+        return await self._queue_action(
+            event, NoticeFilter(event=event.id), payload=payload, request=idempotency_key
+        )
 
     async def _registration_ids(self, event: Event, message: Message) -> Sequence[str]:
         return await select_registration_ids(
@@ -268,8 +276,7 @@ class MessageSender:
         )
 
     async def _send_batch(self, context: _Context, record: Record[Message], event: Event) -> int | None:
-        """Send the message to the next batch of registrations, in order of arrival. The batch size doubles up
-        to a limit."""
+        """Send the message to the next batch of registrations, and double the batch size up to a limit."""
         progress = context.progress
         message = record.value
         if message.body.dates:
@@ -278,23 +285,24 @@ class MessageSender:
                     context.key, event, message.body.dates, message.body.to
                 )
                 progress.dates = [date.id for date in (event, *other_dates)]
-            view = await self._ports.queries.event(progress.dates[0])
-            if view is None:
+            current_date = await self._ports.queries.event(progress.dates[0])
+            if current_date is None:
                 return await self._next_date(context, record)
-            event = view.event
-        ids = await self._registration_ids(event, message)
+            event = current_date.event
+        matching_ids = await self._registration_ids(event, message)
         batch_size = progress.portion or limits.MESSAGE_PORTION_MIN
-        start = await self._first_after(ids, progress.last_arrival)
-        context.job.total = context.job.done + len(ids) - start
-        if start == len(ids):
+        start = await self._first_after(matching_ids, progress.last_arrival)
+        context.job.total = context.job.done + len(matching_ids) - start
+        if start == len(matching_ids):
             return await self._next_date(context, record)
         registration_ids, recipients, pin_recipients = list[str](), list[str](), dict[str, list[str]]()
-        for index, registration_id in enumerate(ids[start : start + batch_size]):
+        for index, registration_id in enumerate(matching_ids[start : start + batch_size]):
             if index % _READS_BETWEEN_YIELDS == 0:
                 await context.throttle()
             registration = await self._ports.queries.registration(registration_id)
             if registration is None:
                 continue
+            # The person who registered comes first, followed by their guests.
             addressees = all_addressees(registration, NoticeKind.MESSAGE)[
                 : None if message.body.guests else 1
             ]
@@ -302,6 +310,7 @@ class MessageSender:
                 break
             pin_recipients[registration_id] = _recipients_of(addressees)
             if message.body.dates:
+                # A person who attends several dates gets only one mail.
                 addressees = await self.series.claim_recipients(
                     event.organizer, record.id, registration, addressees
                 )
@@ -314,13 +323,13 @@ class MessageSender:
             await self.pins.pin(record.id, event, pin_recipients)
         notice_filter = NoticeFilter(event=event.id, ids=tuple(registration_ids))
         progress.last_action = await self._queue_action(
-            event, notice_filter, str(message.number), tuple(recipients)
+            event, notice_filter, target=str(message.number), addresses=tuple(recipients)
         )
         progress.portion = min(2 * batch_size, limits.MESSAGE_PORTION_MAX)
         return self._ports.clock.now_ms() + _PAUSE_MS
 
     async def _next_date(self, context: _Context, record: Record[Message]) -> int | None:
-        """Continue with the next event of the series, or finish if none is left."""
+        """Continue with the next date of a recurring event, or finish if none is left."""
         progress = context.progress
         if len(progress.dates) <= 1:
             return await self._finish(context, record)
@@ -338,9 +347,9 @@ class MessageSender:
         event_index = progress.event_index
         if event_index == len(past_events):
             return await self._finish(context, record)
-        ids = await self.past_attendees.opted_in_ids(past_events[event_index])
-        start = await self._first_after(ids, progress.last_arrival)
-        batch = ids[start : start + (progress.portion or limits.MESSAGE_PORTION_MIN)]
+        opted_in_ids = await self.past_attendees.opted_in_ids(past_events[event_index])
+        start = await self._first_after(opted_in_ids, progress.last_arrival)
+        batch = opted_in_ids[start : start + (progress.portion or limits.MESSAGE_PORTION_MIN)]
         if not batch:
             progress.event_index, progress.last_arrival = event_index + 1, -1
             return 0
@@ -350,9 +359,9 @@ class MessageSender:
             await context.throttle()
             part = batch[offset : offset + limits.PAST_ATTENDEES_BATCH_SIZE]
             attendees += await self.past_attendees.recipients(cached_event, past_events, event_index, part)
-        last = await queries.registration(batch[-1])
-        if last is not None:
-            progress.last_arrival = last.undrawn_arrival
+        last_registration = await queries.registration(batch[-1])
+        if last_registration is not None:
+            progress.last_arrival = last_registration.undrawn_arrival
         context.count("sent", len(attendees))
         if attendees:
             registrations = [attendee.registration for attendee in attendees]
@@ -362,7 +371,7 @@ class MessageSender:
             )
             recipients = tuple(registration.person for registration in registrations)
             progress.last_action = await self._queue_action(
-                event, notice_filter, str(message.number), recipients
+                event, notice_filter, target=str(message.number), addresses=recipients
             )
         progress.portion = min(2 * len(batch), limits.MESSAGE_PORTION_MAX)
         return self._ports.clock.now_ms() + _PAUSE_MS
@@ -466,11 +475,15 @@ def _texts_in(content: Any) -> Iterator[str]:
 
 
 def _stop_reason(message: Message, event: Event, now_ms: int) -> str:
-    """Why a scheduled message must not be sent; empty if it may be."""
-    after_cancellation = message.after_cancellation
-    if after_cancellation is None:
-        after_cancellation = message.changed_ms >= event.changed_ms
-    if event.status is EventStatus.CANCELLED and not after_cancellation:
+    """Return why a scheduled message must not be sent, or an empty string if it may be.
+
+    A message that was saved after the event's cancellation is still sent: its author knew of the
+    cancellation.
+    """
+    saved_after_cancellation = message.after_cancellation
+    if saved_after_cancellation is None:  # older releases did not store the flag
+        saved_after_cancellation = message.changed_ms >= event.changed_ms
+    if event.status is EventStatus.CANCELLED and not saved_after_cancellation:
         return "cancelled"
     send = message.body.send
     too_late = send is not None and send.when is When.BEFORE_START and event.spec.starts_ms() <= now_ms

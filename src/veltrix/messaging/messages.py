@@ -1,5 +1,11 @@
-"""API operations on messages, the mails that an organizer writes to a group of an event's attendees: create,
-schedule, preview, test, track and stop them. `message_sending` sends them in a background job."""
+"""API operations on messages, the mails that an organizer writes to a group of an event's attendees.
+
+A message is a draft until it has a sending time, and can be edited until that time. A background job
+(`MessageSender`) then queues one mail per recipient, and marks the message as sent.
+
+When sending begins, the job sets `Message.number`. The notification service tracks the mails under the key
+(`MESSAGE_PARTITION`, that number), which is how the handlers here count deliveries.
+"""
 
 from __future__ import annotations
 
@@ -62,6 +68,7 @@ from veltrix.web.signatures import Query
 MESSAGE_ID_PREFIX: Final = "msg_"
 _CREATE_ROUTE: Final = "POST /v1/events/{event}/messages"
 _CURSOR_POSITION: Final = re.compile(r"(\d{1,18})\.(msg_[0-9a-f]{32})")
+"""The creation time in ms and the id of the last message on the previous page."""
 _EXAMPLE: Final = {
     "to": {"payment": "due"},
     "texts": {"en": {"subject": "Please pay: {{ title }}", "text": "Hello {{ name }},\n\n{{ link }}"}},
@@ -146,6 +153,7 @@ class MessageOperations:
         request_identity = self._submitter.request_identity(
             request, f"{_CREATE_ROUTE} {cached_event.event.id}"
         )
+        # The id derives from the Idempotency-Key, so a repeated request finds the message that it created.
         message_id = MESSAGE_ID_PREFIX + request_id(event.organizer, request_identity).partition("_")[2]
         if await self._records.get(event.organizer, message_id) is None:
             message = await self._validate_and_schedule(
@@ -160,7 +168,7 @@ class MessageOperations:
                 )
             )
         record = await self._load(request, message_id)
-        if record.value.request != body_hash:
+        if record.value.request != body_hash:  # the same Idempotency-Key with another body
             raise Problem("key_reused")
         return await self._response(record, event, 201)
 
@@ -227,12 +235,13 @@ class MessageOperations:
         record = await self._load_if_match(request)
         if record.value.status not in _EDITABLE_STATUSES:
             raise Problem("message_sent")
+        # `turn` is the message's revision. The job of an older revision sends nothing.
         changed = msgspec.structs.replace(record.value, body=body, turn=record.value.turn + 1, job="")
         message = await self._validate_and_schedule(request, cached_event, record.id, changed)
         saved = await self._records.change(record, message)
         if saved is None:
             raise Problem("overloaded").retry_after(1)  # it was just changed, or is being sent
-        await self._sender.stop(record)
+        await self._sender.stop(record)  # the job of the previous revision
         return await self._response(saved, cached_event.event)
 
     @Operation(
@@ -251,9 +260,10 @@ class MessageOperations:
         """Stop a message that is being sent; delete a message in any other state."""
         record = await self._load_if_match(request)
         status_counts = await self._notification.deliveries.statuses(MESSAGE_PARTITION, record.value.number)
-        waiting = deliveries_out(status_counts).waiting
-        sending = record.value.status is MessageStatus.SENDING
-        if not sending and not (record.value.status is MessageStatus.SENT and waiting):
+        waiting_mails = deliveries_out(status_counts).waiting
+        is_sending = record.value.status is MessageStatus.SENDING
+        # SENT only means that all mails are queued. Those that still wait can be stopped.
+        if not is_sending and not (record.value.status is MessageStatus.SENT and waiting_mails):
             # Mark the message as stopped before deleting it, so that its job cannot begin sending.
             stopped = msgspec.structs.replace(record.value, status=MessageStatus.STOPPED)
             if await self._records.change(record, stopped) is None:
@@ -296,26 +306,27 @@ class MessageOperations:
             branding = await self._brandings.find(event.organizer, event.id)
             draft = draft_for_past_attendees(event, self._links.event_page(event.id), drafts[0])
             mail = self._previews.preview(draft, past_events[0].event, branding)
-            recipient_count, complete = await self._sender.past_attendees.count(cached_event, past_events)
-            return MessagePreview(mail.subject, mail.text, mail.html, recipient_count, complete)
+            recipient_count, is_count_complete = await self._sender.past_attendees.count(
+                cached_event, past_events
+            )
+            return MessagePreview(mail.subject, mail.text, mail.html, recipient_count, is_count_complete)
         if body.registration is None:
             branding = await self._brandings.find(event.organizer, event.id)
             mail = self._previews.preview(drafts[0], event, branding)
         else:
             mail = await self._preview_for_registration(body.registration, event, body)
-        other_occurrences = (
+        # Each date of a recurring event is an event with its own registrations.
+        other_dates = (
             await self._sender.series.other_dates(key, event, body.dates, body.to) if body.dates else []
         )
         total = 0
-        complete = True
-        for occurrence in (event, *other_occurrences):
-            query = people_query(
-                self._links.signer, occurrence, recipient_filter(MessageIn(body.texts, body.to))
-            )
+        is_count_complete = True
+        for date in (event, *other_dates):
+            query = people_query(self._links.signer, date, recipient_filter(MessageIn(body.texts, body.to)))
             matches = await self._people.find(replace(query, limit=1))
             total = total + matches.total
-            complete = complete and matches.complete
-        return MessagePreview(mail.subject, mail.text, mail.html, total, complete)
+            is_count_complete = is_count_complete and matches.complete
+        return MessagePreview(mail.subject, mail.text, mail.html, total, is_count_complete)
 
     @Operation(
         "POST",
@@ -354,6 +365,7 @@ class MessageOperations:
             mail,
             idempotency_id,
         )
+        # `Ordered` is the API's acknowledgement of a queued action, and is unrelated to ticket orders.
         return action_response(Ordered(action_number), request)
 
     async def _preview_for_registration(
@@ -393,6 +405,7 @@ class MessageOperations:
             await self._submitter.gateway.require_rules(cached_event.partition, Since.SLOT_FILTER)
         if needs_journal_rules(body.to):
             await self._submitter.gateway.require_rules(cached_event.partition, Since.JOURNAL)
+        # The past events are loaded only to validate their ids.
         await self._sender.past_attendees.load_events(
             request.organizer_key, cached_event.event, body.earlier or ()
         )
@@ -409,6 +422,7 @@ class MessageOperations:
         try:
             people_query(self._links.signer, event, to)
         except Problem as problem:
+            # The filter is parsed like a query string, so a fault at "query:status" belongs at "/to/status".
             faults += [
                 fault._replace(field=f"/to/{fault.field.partition(':')[2]}") for fault in problem.errors
             ]
@@ -448,6 +462,7 @@ class MessageOperations:
             else {}
         )
         body = await self._message_out(record, event)
+        # The stored recipient count is 0 until sending ends, so count the mails that are queued so far.
         body.people = max(body.people, sum(status_counts.values()))
         deliveries = deliveries_out(status_counts, body.unsent)
         deliveries.waiting += await self._sender.count_unqueued(record)

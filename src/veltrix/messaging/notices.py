@@ -1,8 +1,11 @@
 """API operations on notices. A notice is the stored record of one mail or webhook to one recipient.
 
-Organizers can list notices with their delivery attempts, and replay them. They can also release or drop held
-notices, which are not retried automatically because they may already have arrived. These changes are queued
-as admin actions (tasks for the notification service), and the `Ordered` response holds the action's number.
+For example, a registration is confirmed. This change (a "fact") creates a notice for the organizer's webhook
+endpoint. If every attempt fails, the notice is dead, and the organizer can replay it. If only the response is
+lost, the notice may be held to avoid a duplicate, until the organizer releases or drops it.
+
+The handlers change no notice themselves. They queue an `AdminAction` for the notification service, and
+acknowledge it with `Ordered`, which holds the action's number.
 """
 
 from __future__ import annotations
@@ -160,6 +163,7 @@ class NoticeOperations:
     async def list_notices(self, organizer: str, key: ApiKey, query: Query) -> NoticePage:
         notice_filter = _filter_from_query(organizer, query)
         limit = page_size(query)
+        # A cursor is valid only for the same filters and organizer. It holds a row number (`place`).
         cursor_scope = "&".join(f"{name}={query.get(name, '')}" for name in _FILTERS) + organizer
         before = parse_cursor(query, "notices", cursor_scope, int)
         deliveries = await self._notification_ports.deliveries.search(notice_filter, before, limit + 1)
@@ -167,6 +171,7 @@ class NoticeOperations:
         next_cursor = (
             encode_cursor("notices", cursor_scope, page[-1].place) if len(deliveries) > limit else None
         )
+        # An API key may be limited to some events. The cursor above also advances past hidden notices.
         visible = [notice_out(delivery) for delivery in page if key.can_access_event(delivery.notice.event)]
         return NoticePage(visible, next_cursor)
 
@@ -233,6 +238,7 @@ class NoticeOperations:
         organizer = request.organizer_key.organizer
         identity = self._submitter.request_identity(request, f"POST /v1/notices/{kind}")
         notice_filter = notice_filter_from_body(organizer, body)
+        # An API key that is limited to some events must select one of them.
         if not request.organizer_key.can_access_event(notice_filter.event or ""):
             raise Problem("single_events_only")
         action = build_notice_action(
@@ -243,8 +249,8 @@ class NoticeOperations:
             by=request.organizer_key.id,
             request=request_id(organizer, identity),
         )
-        number = await self._notification_ports.notification_settings.add_action(action)
-        return action_response(Ordered(number), request)
+        action_number = await self._notification_ports.notification_settings.add_action(action)
+        return action_response(Ordered(action_number), request)
 
 
 def build_notice_action(
@@ -256,7 +262,10 @@ def build_notice_action(
     by: str,
     request: str = "",
 ) -> AdminAction:
-    """The admin action that replays, releases or drops the selected notices of an organizer."""
+    """Build the action that replays, releases or drops the selected notices of an organizer.
+
+    `by` identifies who asked. `request` is the request's id, which prevents a retry from queuing it twice.
+    """
     scoped_filter = replace(
         with_replay_defaults(notice_filter) if kind is AdminActionKind.REPLAY else notice_filter,
         organizer=organizer,
@@ -301,7 +310,7 @@ def notice_filter_from_body(organizer: str | None, body: NoticesChosen) -> Notic
 
 
 def with_replay_defaults(notice_filter: NoticeFilter) -> NoticeFilter:
-    """Restrict a replay to dead notices, unless it names statuses, ids, an endpoint or a registration."""
+    """Restrict a broad replay to dead notices, so that a whole event is not mailed again by mistake."""
     if (
         notice_filter.statuses
         or notice_filter.ids
@@ -313,7 +322,10 @@ def with_replay_defaults(notice_filter: NoticeFilter) -> NoticeFilter:
 
 
 def notice_out(delivery: Delivery) -> NoticeOut:
-    """The response for a notice. It has no recipient: only a keyed hash of the address is stored."""
+    """Build the response for a `Delivery`, which is a notice with its current sending state.
+
+    A mail's recipient is omitted, because only a hash of the address is stored.
+    """
     notice = delivery.notice
     return NoticeOut(
         id=notice.id,
@@ -333,16 +345,16 @@ def notice_out(delivery: Delivery) -> NoticeOut:
     )
 
 
-def attempt_out(row: AttemptRow) -> AttemptOut:
+def attempt_out(attempt: AttemptRow) -> AttemptOut:
     return AttemptOut(
-        row.number,
-        row.outcome,
-        row.code,
-        row.latency_ms,
-        format_timestamp(row.started_ms),
-        format_timestamp(row.ended_ms),
-        row.detail,
-        row.excerpt,
+        attempt.number,
+        attempt.outcome,
+        attempt.code,
+        attempt.latency_ms,
+        format_timestamp(attempt.started_ms),
+        format_timestamp(attempt.ended_ms),
+        attempt.detail,
+        attempt.excerpt,
     )
 
 

@@ -1,7 +1,11 @@
-"""Finds attendees of past events who opted in to news, as recipients of a message about a new event.
+"""Finds the attendees of past events who may be mailed about a new event.
 
-They opt in by answering a permission question with the key `news`. Address hashes differ between events, so
-to detect a registration for another event, the address is decrypted and hashed with that event's key.
+People opt in through the `news` question of a registration form. Suppose an organizer announces the 2031
+conference to the attendees of 2030 and 2029. Ada opted in for 2029, so she gets the mail, unless she is
+already registered for 2031. If she also attended in 2030, only her answer of 2030 counts.
+
+Registrations are looked up by a hash of the address, which differs between events. To find Ada in another
+event, her address is therefore decrypted and hashed with that event's key.
 """
 
 from __future__ import annotations
@@ -40,7 +44,7 @@ _COUNT_CACHE_SIZE: Final = 100
 
 
 class OptedInContact(NamedTuple):
-    """A registration whose contact opted in to news, with the contact's data."""
+    """A person who registered for a past event and opted in to news, with their decrypted data."""
 
     registration: Registration
     email: str
@@ -66,6 +70,7 @@ class PastAttendees:
         self._notification = notification
         self._people = people
         self._hashes = AddressHashes.from_secret(signer.secret)
+        # Maps event ids to (time of counting, result of `count`), the least recently used first.
         self._count_cache: dict[tuple[str, ...], tuple[float, tuple[int, bool]]] = {}
 
     async def load_events(self, key: ApiKey, event: Event, ids: Sequence[str]) -> list[CachedEvent]:
@@ -116,8 +121,8 @@ class PastAttendees:
         ]
         decrypted = await decrypt_registrations(self._vault, registrations)
         contacts = []
-        for registration, data in zip(registrations, decrypted, strict=True):
-            person = data.person
+        for registration, personal_data in zip(registrations, decrypted, strict=True):
+            person = personal_data.person
             if person is None or not person.email or person.answers.get(NEWS_QUESTION) is not True:
                 continue
             later_events = (event, *past_events[:event_index])
@@ -130,9 +135,10 @@ class PastAttendees:
         return contacts
 
     async def count(self, event: CachedEvent, past_events: Sequence[CachedEvent]) -> tuple[int, bool]:
-        """The number of recipients, cached for up to a minute, and whether it is exact.
+        """Return the number of recipients, cached for up to a minute, and whether it is exact.
 
-        If there are too many to remove duplicates, registrations are counted instead.
+        An exact count decrypts every address. For too many registrations, their number is returned as an
+        estimate.
         """
         cache_key = tuple(cached_event.event.id for cached_event in (event, *past_events))
         now_s = self._clock.monotonic_s()
@@ -147,11 +153,11 @@ class PastAttendees:
     async def _count_uncached(
         self, event: CachedEvent, past_events: Sequence[CachedEvent]
     ) -> tuple[int, bool]:
-        ids = [await self.opted_in_ids(cached_event) for cached_event in past_events]
-        if sum(map(len, ids)) > limits.PAST_ATTENDEES_COUNTED_MAX:
-            return sum(map(len, ids)), False
+        ids_per_event = [await self.opted_in_ids(cached_event) for cached_event in past_events]
+        if sum(map(len, ids_per_event)) > limits.PAST_ATTENDEES_COUNTED_MAX:
+            return sum(map(len, ids_per_event)), False
         address_hashes = set[str]()
-        for event_index, registration_ids in enumerate(ids):
+        for event_index, registration_ids in enumerate(ids_per_event):
             for start in range(0, len(registration_ids), limits.PAST_ATTENDEES_BATCH_SIZE):
                 batch = registration_ids[start : start + limits.PAST_ATTENDEES_BATCH_SIZE]
                 contacts = await self.recipients(event, past_events, event_index, batch)
@@ -165,6 +171,7 @@ class PastAttendees:
 
     async def _deliverable_hashes(self, organizer: str, contacts: Sequence[OptedInContact]) -> set[str]:
         """The hashes of the addresses that have not bounced and are not suppressed for messages."""
+        # Unsubscriptions use one hash for all of an organizer's events, of the first (canonical) spelling.
         addresses = [self._hashes.of(organizer, stored_email_forms(contact.email)[0]) for contact in contacts]
         suppressed = await suppressed_categories(self._notification, organizer, addresses)
         return {
@@ -183,10 +190,11 @@ def asks_for_news(event: Event) -> bool:
 
 
 def draft_for_past_attendees(event: Event, url: str, draft: Draft) -> Draft:
-    """Adapt a draft for recipients who are not registered for the event.
+    """Adapt a mail template for recipients who are not registered for `event`.
 
-    The variables about the event are filled in, others remain, and a footer explains why the recipient gets
-    the mail.
+    Each mail is rendered for the recipient's past registration, where `{{ title }}` would name the past
+    event. The variables about the new event are therefore filled in now, while others, such as `{{ name }}`,
+    remain. A footer explains why the recipient gets the mail.
     """
     spec = event.spec
     language = language_of(draft.locale, "en")
@@ -195,16 +203,15 @@ def draft_for_past_attendees(event: Event, url: str, draft: Draft) -> Draft:
         "venue": spec.venue.best(draft.locale) if spec.venue else "",
         "when": format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
         "link": url,
+        # The recipient has no tickets or deadline for the new event.
         "seats": "",
         "deadline": "",
     }
 
     def fill_variables(part: str) -> str:
         return _VARIABLE.sub(
-            lambda variable: (
-                _TEMPLATE_SYNTAX_START.sub("{\u2060", values[variable[1]])
-                if variable[1] in values
-                else variable[0]
+            lambda match: (
+                _TEMPLATE_SYNTAX_START.sub("{\u2060", values[match[1]]) if match[1] in values else match[0]
             ),
             part,
         )

@@ -1,8 +1,10 @@
-"""Suppressions: addresses to which an organizer sends no mail, or no mail of one category.
+"""Suppressions: addresses to which an organizer sends no mail, or no mail of one category, such as reminders.
 
-This module has the API operations, and the service that they share with the command line. Only keyed hashes
-are stored, so `address` usually means a hash and `email` the plain text. An address can be stored under
-several spellings, each with its own hash. The canonical spelling comes first.
+This module has the API operations, and the service that they share with the command line. Addresses are never
+stored in plain text, so `Suppression.address` is a keyed hash.
+
+Release 0.1 normalized some addresses differently: it stored `ada@straße.de` as `ada@strasse.de`. A lookup
+therefore tries the hash of each spelling, the canonical one first. New suppressions use the canonical one.
 """
 
 from __future__ import annotations
@@ -91,9 +93,9 @@ class SuppressionService:
         """
         if email is None:
             return await self.notification_ports.notification_settings.suppressions(organizer, after, limit)
-        addresses = address_hashes(self.hashes, organizer, email_spellings("query:email", email))
+        spelling_hashes = address_hashes(self.hashes, organizer, email_spellings("query:email", email))
         suppressions = sorted(
-            await suppressions_of(self.notification_ports, organizer, addresses),
+            await suppressions_of(self.notification_ports, organizer, spelling_hashes),
             key=lambda suppression: (suppression.address, suppression.category),
         )
         return [
@@ -112,11 +114,11 @@ class SuppressionService:
             faults[:0] = check_email("/email", body.email)
         if faults:
             raise invalid_body(*faults)
-        address = self.hashes.of(organizer, spellings[0])
+        address_hash = self.hashes.of(organizer, spellings[0])
         now_ms = self.clock.now_ms()
-        suppression = Suppression(organizer, address, body.category, Reason.MANUAL, now_ms, body.detail)
+        suppression = Suppression(organizer, address_hash, body.category, Reason.MANUAL, now_ms, body.detail)
         added = await self.notification_ports.notification_settings.suppress([suppression])
-        stored = await suppressions_of(self.notification_ports, organizer, [address])
+        stored = await suppressions_of(self.notification_ports, organizer, [address_hash])
         return next(
             (existing for existing in stored if existing.category == body.category), suppression
         ), bool(added)
@@ -131,22 +133,23 @@ class SuppressionService:
         """
         if category not in SUPPRESSION_CATEGORIES:
             raise invalid_query("category", "wrong_value", expected=", ".join(SUPPRESSION_CATEGORIES))
-        addresses = [address]
+        spelling_hashes = [address]
         if "@" in address:
-            addresses = address_hashes(self.hashes, organizer, email_spellings("query:email", address))
+            spelling_hashes = address_hashes(self.hashes, organizer, email_spellings("query:email", address))
         removed = False
-        for suppression in await suppressions_of(self.notification_ports, organizer, addresses):
+        for suppression in await suppressions_of(self.notification_ports, organizer, spelling_hashes):
             if suppression.category == category:
                 removed |= await self.notification_ports.notification_settings.unsuppress(
                     organizer, suppression.address, category
                 )
-        recipient = (organizer, addresses[0])
+        recipient = (organizer, spelling_hashes[0])
         if category == EVERY_CATEGORY and recipient in await self.notification_ports.deliveries.bounced(
             [recipient]
         ):
             now_ms = self.clock.now_ms()
+            # Bounces are stored by the notification service, so ask that service to clear them.
             action = AdminAction(
-                AdminActionKind.UNBOUNCE, organizer, now_ms, addresses=(addresses[0],), by=by
+                AdminActionKind.UNBOUNCE, organizer, now_ms, addresses=(spelling_hashes[0],), by=by
             )
             await self.notification_ports.notification_settings.add_action(action)
             removed = True
@@ -189,8 +192,8 @@ class SuppressionOperations:
         limit = page_size(query)
         cursor_scope = f"{organizer}?{query.get('email', '')}"
         position = parse_cursor(query, "suppressions", cursor_scope, str)
-        address, _, category = (position or "").partition(" ")
-        after = None if position is None else (address, category)
+        address_hash, _, category = (position or "").partition(" ")
+        after = None if position is None else (address_hash, category)
         suppressions = await self._service.page(organizer, query.get("email"), after, limit + 1)
         page = suppressions[:limit]
         next_cursor = None
@@ -217,6 +220,7 @@ class SuppressionOperations:
         return suppression_out(suppression)
 
     async def _replay_addition(self, organizer: str, body: SuppressBody) -> SuppressionOut:
+        """Answer a repeated `add` request (same Idempotency-Key) without adding the suppression again."""
         for suppression in await self._service.page(organizer, body.email, None, limits.PAGE_MAX_ROWS):
             if suppression.category == body.category:
                 return suppression_out(suppression)
@@ -268,7 +272,7 @@ def validate_category(pointer: str, category: str) -> Iterable[FieldFault]:
 
 
 def address_hashes(hashes: AddressHashes, organizer: str, forms: Iterable[str]) -> list[str]:
-    """The hash of each of an address's `stored_email_forms`."""
+    """Return the hash of each spelling of an address."""
     return [hashes.of(organizer, form) for form in forms]
 
 
@@ -280,17 +284,22 @@ def email_hashes(signer: Signer, organizer: str, email: str) -> list[str]:
 async def suppressions_of(
     notification_ports: NotificationPorts, organizer: str, addresses: Sequence[str]
 ) -> list[Suppression]:
-    """All suppressions of one address; `addresses` are the hashes of its spellings."""
+    """Return all suppressions of one address. `addresses` are the hashes of its spellings.
+
+    Under the first, canonical spelling, every suppression counts. Another spelling may be another mailbox, so
+    its bounces and complaints are ignored; only unsubscriptions and manual suppressions count.
+    """
     suppressions: list[Suppression] = []
-    for address in addresses:
+    for address_hash in addresses:
+        # Rows are sorted by (hash, category), so this page starts with all rows of the hash, if any.
         page = await notification_ports.notification_settings.suppressions(
-            organizer, (address, ""), len(SUPPRESSION_CATEGORIES)
+            organizer, (address_hash, ""), len(SUPPRESSION_CATEGORIES)
         )
         suppressions += [
             suppression
             for suppression in page
-            if suppression.address == address
-            and (address == addresses[0] or suppression.reason in USER_CHOSEN_REASONS)
+            if suppression.address == address_hash
+            and (address_hash == addresses[0] or suppression.reason in USER_CHOSEN_REASONS)
         ]
     return suppressions
 
@@ -301,14 +310,14 @@ async def suppressed_categories(
     """Return the suppressed mail categories of each address hash. A bounce suppresses all categories."""
     if not addresses:
         return []
-    pairs = [(organizer, address) for address in addresses]
-    suppressed = await notification_ports.notification_settings.suppressed(pairs)
-    bounced = await notification_ports.deliveries.bounced(pairs)
+    recipients = [(organizer, address) for address in addresses]
+    suppressed = await notification_ports.notification_settings.suppressed(recipients)
+    bounced = await notification_ports.deliveries.bounced(recipients)
     return [
         frozenset(SUPPRESSION_CATEGORIES)
-        if pair in bounced or EVERY_CATEGORY in suppressed.get(pair, ())
-        else suppressed.get(pair, frozenset())
-        for pair in pairs
+        if recipient in bounced or EVERY_CATEGORY in suppressed.get(recipient, ())
+        else suppressed.get(recipient, frozenset())
+        for recipient in recipients
     ]
 
 
@@ -317,6 +326,6 @@ def suppression_out(suppression: Suppression) -> SuppressionOut:
         suppression.address,
         suppression.category,
         suppression.reason,
-        suppression.reported[0],
+        suppression.reported[0],  # the detail text, without the id of the reported mail
         format_timestamp(suppression.created_ms),
     )

@@ -1,9 +1,11 @@
-"""Organizers' webhook endpoints and their signing secrets: the API's bodies, and the service that both the
-API and the command line use.
+"""Organizers' webhook endpoints and their signing secrets, for the API and the command line.
 
-Secrets have the Standard Webhooks format. `whsec_` is a symmetric key. `whsk_` is an ed25519 key pair that
-never leaves the server; the receiver gets its public key, `whpk_`. A pair for the scheme `v2a` ends with
-`.v2a`.
+An organizer registers a URL to which facts (changes such as `registration.confirmed`) are posted, and gets a
+key to verify their signatures. Rotating adds a new secret, while the old one keeps signing for a day by
+default, so that the receiver has time to switch.
+
+Secrets have the Standard Webhooks format. In scheme `v1`, both sides share a key (`whsec_…`). In `v1a` and
+`v2a`, the server keeps an Ed25519 key pair (`whsk_…`), and the receiver gets the public key (`whpk_…`).
 
 Ids are derived from the request, so that a repeated request finds what the first one created.
 """
@@ -164,7 +166,7 @@ class Ordered(msgspec.Struct):
     """The action is accepted, and carried out within seconds. `notice`: the id of the notice that a ping
     sends."""
 
-    order: int
+    order: int  # the number of the queued action; not a ticket order
     notice: str | UnsetType = UNSET
     idempotency_key: str | UnsetType = UNSET
 
@@ -176,9 +178,10 @@ def validate_kinds(kinds: Iterable[str]) -> Iterable[FieldFault]:
 
 
 def kinds_for_format(format_: WebhookFormat, kinds: Iterable[str]) -> frozenset[str]:
-    """Return the kinds to subscribe to.
+    """Return the kinds of webhooks to subscribe to.
 
-    Chat formats support only waiting tasks, and raise `Problem` for other kinds.
+    Every format except CloudEvents posts to a chat, and only announces tasks that wait for the organizer.
+    Asking for another kind raises `Problem`.
     """
     if format_ is WebhookFormat.CLOUDEVENTS:
         return frozenset(kinds)
@@ -198,7 +201,10 @@ def endpoint_out(
     public_keys: Mapping[str, str],
     target: Target | None,
 ) -> EndpointOut:
-    """The response for an endpoint; `public_keys` has the public keys by the ids of their secrets."""
+    """Build the response for an endpoint.
+
+    `public_keys` is keyed by secret id. `target` is the endpoint's circuit breaker, if one is stored.
+    """
     return EndpointOut(
         endpoint.id,
         endpoint.url,
@@ -218,7 +224,7 @@ def endpoint_out(
 
 def _circuit_breaker_out(target: Target | None) -> ContactState:
     if target is None:
-        return ContactState(TargetState.CLOSED.value, None, "", 0, None)
+        return ContactState(TargetState.CLOSED.value, since=None, why="", failures=0, retry_at=None)
     disabled = target.state is TargetState.DISABLED  # an earlier pause no longer counts
     return ContactState(
         target.state.value,
@@ -352,7 +358,7 @@ class EndpointService:
         return await self._activate(endpoint, first_secret_id, body.scheme)
 
     async def _activate(self, endpoint: Endpoint, first_secret_id: str, scheme: Scheme) -> EndpointWithSecret:
-        secret = await self._add_secret(endpoint, first_secret_id, scheme, None)
+        secret = await self._add_secret(endpoint, first_secret_id, scheme, others_end_ms=None)
         enabled = replace(endpoint, enabled=True)
         await self.notification_ports.notification_settings.put_endpoint(enabled)
         return EndpointWithSecret(enabled, secret)
@@ -369,9 +375,11 @@ class EndpointService:
         for secret in secrets:
             if secret.id == first_secret_id:
                 return EndpointWithSecret(endpoint, self._receiver_secret(secret), replayed=True)
+        # The first secret shares the endpoint's creation time, and its id depends on the request's body.
+        # If it exists under another id, the Idempotency-Key was reused with another body.
         if any(secret.created_ms == endpoint.created_ms for secret in secrets):
             raise Problem("key_reused")
-        return EndpointWithSecret(endpoint, None, replayed=True)  # the first secret has ended
+        return EndpointWithSecret(endpoint, None, replayed=True)  # the first secret has expired
 
     async def change(self, endpoint: Endpoint, body: EndpointChange) -> Endpoint:
         """Change the given fields."""
@@ -398,15 +406,15 @@ class EndpointService:
 
     async def rotate(self, endpoint: Endpoint, request: str, body: RotateBody) -> EndpointWithSecret:
         """Add a secret. The other secrets expire after the overlap."""
-        secret_id = _secret_id(request, "")
+        secret_id = _secret_id(request, fingerprint="")
         secrets = await self.active_secrets(endpoint.id)
         if any(secret.id == secret_id for secret in secrets):
             return await self.replay_rotation(endpoint, request)
         current_scheme = next((secret.scheme for secret in secrets if secret.ends_ms is None), Scheme.V1)
         scheme = body.scheme or current_scheme
         ends_ms = self.clock.now_ms() + body.overlap_s * 1000
-        receiver_secret = await self._add_secret(endpoint, secret_id, scheme, ends_ms)
-        for secret in secrets:  # secrets of other schemes must expire too
+        receiver_secret = await self._add_secret(endpoint, secret_id, scheme, others_end_ms=ends_ms)
+        for secret in secrets:  # adding a secret makes only those of the same scheme expire
             if secret.scheme is not scheme and (secret.ends_ms is None or secret.ends_ms > ends_ms):
                 await self.notification_ports.notification_settings.end_secret(secret.id, ends_ms)
         return EndpointWithSecret(endpoint, receiver_secret)
@@ -414,7 +422,7 @@ class EndpointService:
     async def replay_rotation(self, endpoint: Endpoint, request: str) -> EndpointWithSecret:
         """Return the result of the earlier `rotate` call with the same request id."""
         secrets = {secret.id: secret for secret in await self.active_secrets(endpoint.id)}
-        secret = secrets.get(_secret_id(request, ""))
+        secret = secrets.get(_secret_id(request, fingerprint=""))
         receiver_secret = None if secret is None else self._receiver_secret(secret)
         return EndpointWithSecret(endpoint, receiver_secret, replayed=True)
 
@@ -451,18 +459,24 @@ class EndpointService:
         return self._active(await self.notification_ports.notification_settings.secrets([endpoint]))
 
     def _active(self, secrets: Iterable[SigningSecret]) -> list[SigningSecret]:
-        """The secrets that have not expired, each with its actual scheme: `v2a` is stored as `v1a`."""
+        """Return the secrets that have not expired, each with its actual scheme.
+
+        The store labels every key pair `v1a`, so only the decrypted secret shows whether it is `v2a`.
+        """
         now_ms = self.clock.now_ms()
         return [
-            secret if (text := self._decrypt(secret)) is None else replace(secret, scheme=scheme_of(text))
+            secret
+            if (plaintext := self._decrypt(secret)) is None
+            else replace(secret, scheme=scheme_of(plaintext))
             for secret in secrets
             if secret.ends_ms is None or secret.ends_ms > now_ms
         ]
 
     async def responses(self, endpoints: list[Endpoint]) -> list[EndpointOut]:
         endpoint_ids = [endpoint.id for endpoint in endpoints]
-        targets = {
-            target.name: target for target in await self.notification_ports.deliveries.targets(endpoint_ids)
+        breakers = {
+            breaker.name: breaker
+            for breaker in await self.notification_ports.deliveries.targets(endpoint_ids)
         }
         secrets: dict[str, list[SigningSecret]] = {endpoint_id: [] for endpoint_id in endpoint_ids}
         for secret in self._active(await self.notification_ports.notification_settings.secrets(endpoint_ids)):
@@ -474,7 +488,7 @@ class EndpointService:
             if secret.scheme is not Scheme.V1 and (public_key := self._receiver_secret(secret)) is not None
         }
         return [
-            endpoint_out(endpoint, secrets[endpoint.id], public_keys, targets.get(endpoint.id))
+            endpoint_out(endpoint, secrets[endpoint.id], public_keys, breakers.get(endpoint.id))
             for endpoint in endpoints
         ]
 
@@ -497,11 +511,12 @@ class EndpointService:
         encrypted = encrypt_secret(
             plaintext.encode(), self.notification_ports.secret_key, nonce, endpoint.id, secret_id
         )
-        now_ms = endpoint.created_ms if others_end_ms is None else self.clock.now_ms()
+        # `_replay_creation` recognizes the first secret by its creation time.
+        created_ms = endpoint.created_ms if others_end_ms is None else self.clock.now_ms()
         stored_scheme = Scheme.V1 if scheme is Scheme.V1 else Scheme.V1A
         try:
             await self.notification_ports.notification_settings.add_secret(
-                SigningSecret(secret_id, endpoint.id, stored_scheme, encrypted, now_ms),
+                SigningSecret(secret_id, endpoint.id, stored_scheme, encrypted, created_ms),
                 others_end_ms=others_end_ms,
             )
         except Rejected:
@@ -515,8 +530,8 @@ class EndpointService:
         """Return the receiver's verification key, or None if the secret was encrypted under a lost master
         key.
         """
-        text = self._decrypt(secret)
-        return None if text is None else verification_key(text)
+        plaintext = self._decrypt(secret)
+        return None if plaintext is None else verification_key(plaintext)
 
     def _decrypt(self, secret: SigningSecret) -> str | None:
         """The decrypted secret; None if it was encrypted under a lost master key."""

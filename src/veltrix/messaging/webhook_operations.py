@@ -1,7 +1,10 @@
 """API operations on an organizer's webhook endpoints and their signing secrets.
 
-The logic is in `webhook_endpoints`. The API schema `Ordered` acknowledges a queued action, such as a ping. A
-handler saves in `request.result` what it needs to replay its response for a repeated Idempotency-Key.
+`EndpointService` has the logic.
+
+A client may repeat a request with the same Idempotency-Key. The operation's `replay` function then runs
+instead of its handler, and finds in `request.result` what the handler saved there the first time. For
+example, `rotate` saves the request's id, from which `_replay_rotation` finds the same secret again.
 """
 
 from __future__ import annotations
@@ -46,9 +49,10 @@ _EXAMPLE: Final = {
 
 
 def action_response(accepted: Ordered, request: HttpRequest) -> Ordered:
-    """Return the response for a queued admin action (a task for the notification service).
+    """Save the acknowledgement of a queued action, such as a ping, for `replay_action`, and return it.
 
-    The action's number (`order`) and notice id are saved with the request, for `replay_action`.
+    `accepted.order` is the action's number, not a ticket order. `accepted.notice` is the id of a ping's
+    webhook.
     """
     request.result = f"{accepted.order} {accepted.notice or ''}"
     return accepted
@@ -56,11 +60,12 @@ def action_response(accepted: Ordered, request: HttpRequest) -> Ordered:
 
 async def replay_action(request: HttpRequest) -> Ordered:
     """Rebuild the response saved by `action_response` when a request repeats its Idempotency-Key."""
-    number, _, notice = request.result.partition(" ")
-    return Ordered(int(number), notice=notice or msgspec.UNSET)
+    action_number, _, notice_id = request.result.partition(" ")
+    return Ordered(int(action_number), notice=notice_id or msgspec.UNSET)
 
 
 def _admin_operation(name: str, summary: str) -> Operation:
+    """Declare an operation that only queues an action on an endpoint for the notification service."""
     return Operation(
         "POST",
         f"/v1/endpoints/{{endpoint}}/{name}",
@@ -106,9 +111,9 @@ class WebhookOperations:
     async def create(self, request: HttpRequest, organizer: str, body: EndpointIn) -> Created[EndpointMade]:
         await self._require_supported_kinds(body)
         request_identity = self._submitter.request_identity(request, _CREATE_ROUTE)
-        identity = request_id(organizer, request_identity)
-        fingerprint = self._links.fingerprint(fingerprint_content((_CREATE_ROUTE,), body))
-        created = await self._service.create(organizer, identity, fingerprint, body)
+        idempotency_id = request_id(organizer, request_identity)
+        body_hash = self._links.fingerprint(fingerprint_content((_CREATE_ROUTE,), body))
+        created = await self._service.create(organizer, idempotency_id, body_hash, body)
         request.result = created.endpoint.id
         return await self._response_with_secret(created)
 
@@ -116,7 +121,7 @@ class WebhookOperations:
         self, request: HttpRequest, organizer: str, body: EndpointIn
     ) -> JsonResponse[EndpointMade]:
         await self._service.find(organizer, request.result)  # raises if the endpoint was deleted
-        return await self.create(request, organizer, body)
+        return await self.create(request, organizer, body)  # finds the existing endpoint and its secret
 
     @Operation(
         "GET",
@@ -162,11 +167,16 @@ class WebhookOperations:
         return await self._response(await self._service.change(await self._load(request), body))
 
     async def _require_supported_kinds(self, body: EndpointIn | EndpointChange) -> None:
-        """Raise `Problem` if the body subscribes to webhook kinds that need an unfinished upgrade."""
-        kinds = kinds_for_format(body.format or WebhookFormat.CLOUDEVENTS, body.kinds or ()) & CHANGE_KINDS
-        if kinds:
-            # Endpoints belong to no log partition, so the rules version is checked on partition 0.
-            await self._submitter.gateway.require_rules(0, max(map(required_rules_version, kinds)))
+        """Raise `Problem` if the body subscribes to kinds of webhooks that the deployment cannot send yet.
+
+        `CHANGE_KINDS` were added in later releases, and become available once a rolling upgrade is complete.
+        """
+        newer_kinds = (
+            kinds_for_format(body.format or WebhookFormat.CLOUDEVENTS, body.kinds or ()) & CHANGE_KINDS
+        )
+        if newer_kinds:
+            # Each data partition upgrades separately. Endpoints belong to none, so check partition 0.
+            await self._submitter.gateway.require_rules(0, max(map(required_rules_version, newer_kinds)))
 
     @Operation(
         "DELETE",
@@ -199,8 +209,8 @@ class WebhookOperations:
     )
     async def rotate(self, request: HttpRequest, body: RotateBody) -> Created[EndpointMade]:
         endpoint = await self._load(request)
-        identity = self._submitter.request_identity(request, f"{_ROTATE_ROUTE} {endpoint.id}")
-        request.result = request_id(endpoint.organizer, identity)
+        request_identity = self._submitter.request_identity(request, f"{_ROTATE_ROUTE} {endpoint.id}")
+        request.result = request_id(endpoint.organizer, request_identity)
         return await self._response_with_secret(await self._service.rotate(endpoint, request.result, body))
 
     async def _replay_rotation(self, request: HttpRequest) -> JsonResponse[EndpointMade]:
@@ -234,9 +244,11 @@ class WebhookOperations:
 
     async def _queue_action(self, request: HttpRequest, kind: AdminActionKind) -> Ordered:
         endpoint = await self._load(request)
-        identity = self._submitter.request_identity(request, f"POST /v1/endpoints/{endpoint.id}/{kind}")
+        request_identity = self._submitter.request_identity(
+            request, f"POST /v1/endpoints/{endpoint.id}/{kind}"
+        )
         accepted = await self._service.queue_action(
-            endpoint, kind, request.organizer_key.id, request_id(endpoint.organizer, identity)
+            endpoint, kind, request.organizer_key.id, request_id(endpoint.organizer, request_identity)
         )
         return action_response(accepted, request)
 
@@ -249,6 +261,7 @@ class WebhookOperations:
     async def _response_with_secret(self, created: EndpointWithSecret) -> JsonResponse[EndpointMade]:
         body = EndpointMade((await self._service.responses([created.endpoint]))[0], created.secret)
         headers = [(b"location", f"/v1/endpoints/{created.endpoint.id}".encode())]
+        # The `REPLAYED` header is added only for a repeated request.
         return json_response(body, 201, headers + [REPLAYED] * created.replayed)
 
 

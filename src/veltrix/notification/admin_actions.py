@@ -1,11 +1,13 @@
-"""Executes admin actions, each once and in sequence.
+"""Executes admin actions, the numbered tasks that other services queue for the notification service.
 
-An admin action is a numbered task that other services store for the notification service, such as sending a
-test mail. Most actions create or change notices (records of one mail or webhook to one recipient). Log keys
-and stored counts call an action an "order".
+For example, an organizer asks for a test webhook, and the API stores action 42. The runner reads the action,
+creates a notice (the record of one mail or webhook to one recipient), and wakes the dispatcher, which sends
+it. Each action runs once, in the order of its number, `seq`.
 
-A notice's id normally derives from a log partition and a sequence number. Notices created here use reserved
-pseudo-partitions, such as `MESSAGE_PARTITION`, and an action's number.
+A notice's id derives from its recipient and its cause, a (partition, seq) pair, so repeating a step creates
+no duplicate. Here the partition is a constant for the type of cause, and seq comes from an action's number.
+
+Log keys and stored counts call an action an "order".
 """
 
 from __future__ import annotations
@@ -128,10 +130,10 @@ class AdminActionRunner:
         return True
 
     async def _rewind_after_restore(self, progress: Progress) -> bool:
-        """Rewind the progress if a restore left fewer actions than were executed, because new actions will
-        reuse their numbers.
+        """Rewind the progress after a restore from backup, and return whether that was necessary.
 
-        Return whether it was rewound.
+        If 50 actions were executed but the backup has only 40, the next action gets number 41. Without the
+        rewind, it would be skipped as already done.
         """
         if self._restore_checked:
             return False
@@ -143,21 +145,26 @@ class AdminActionRunner:
         return True
 
     async def _ticket_notices(self, action: AdminAction) -> list[Notice]:
-        """Return a notice for each registration that has one of the action's people as contact or
-        attendee.
+        """Return the notices that send people their tickets again, one per registration and mail channel.
+
+        An address matches a registration if its owner registered, or is a guest on one of the tickets.
         """
         event = None if action.wanted is None else action.wanted.event
         if self.queries is None or event is None:
             return []
         addressees: dict[str, Addressee] = {}
         limit = limits.TICKET_RESEND_ORDERS_MAX
-        for person in action.addresses:
-            for query in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person)):
+        for address_hash in action.addresses:
+            for query in (
+                Filter(event, ACTIVE, person=address_hash),
+                Filter(event, ACTIVE, guest=address_hash),
+            ):
                 # The cursor -1 starts at the first registration.
                 for registration in await self.queries.registrations(query, -1, limit):
                     for addressee in all_addressees(registration, NoticeKind.TICKETS):
-                        if addressee.recipient == person:
+                        if addressee.recipient == address_hash:
                             addressees.setdefault(registration.id, addressee)
+        # Each action owns a block of `limit` sequence numbers, so that every registration gets its own.
         return [
             Notice(
                 id=notice_id(TICKETS_PARTITION, action.seq * limit + index, registration, channel),
@@ -177,23 +184,27 @@ class AdminActionRunner:
         ]
 
     def _message_notices(self, action: AdminAction) -> Iterator[Notice]:
-        """Yield a notice for each recipient of a message. Deterministic ids prevent duplicates."""
+        """Yield the notices for one batch of recipients of an organizer's message to attendees.
+
+        An earlier action stores the text, and `target` is that action's number. `wanted.ids` and `addresses`
+        are parallel lists of registration ids and recipients.
+        """
         if action.wanted is None or not action.target.isdecimal():
             return  # this action only stores the message's text
-        seq = int(action.target)
-        for registration, person in zip(action.wanted.ids, action.addresses, strict=True):
+        text_action_seq = int(action.target)
+        for registration_id, recipient in zip(action.wanted.ids, action.addresses, strict=True):
             for channel in self.mail_channels:
                 yield Notice(
-                    id=notice_id(MESSAGE_PARTITION, seq, person, channel),
+                    id=notice_id(MESSAGE_PARTITION, text_action_seq, recipient, channel),
                     organizer=action.organizer,
                     event=action.wanted.event or "",
                     partition=MESSAGE_PARTITION,
-                    seq=seq,
+                    seq=text_action_seq,
                     kind=NoticeKind.MESSAGE.value,
-                    registration=registration,
-                    recipient=person,
+                    registration=registration_id,
+                    recipient=recipient,
                     channel=channel,
-                    key_id=person,  # some ticket holders are identified only by key id
+                    key_id=recipient,  # without an address hash, this is an encryption key's id
                     created_ms=action.created_ms,
                 )
 
@@ -212,6 +223,7 @@ class AdminActionRunner:
             event = ""
         else:
             return ()
+        # For both webhooks and pings, `target` is the endpoint's id.
         return [
             Notice(
                 id=ping_id(action.seq, action.target),

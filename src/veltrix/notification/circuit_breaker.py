@@ -1,10 +1,11 @@
 """Circuit breakers and concurrency limits for delivery targets (webhook endpoints and mail servers).
 
-The dispatcher reports each delivery attempt here, and asks how many notices (queued mails and webhooks) it
-may claim for each target. A relay is the deployment's own mail server.
+Before the dispatcher claims notices (queued mails and webhooks) for sending, it asks how many each target may
+get. Afterwards it reports each attempt. A slow endpoint thus gets fewer requests at once, and repeated
+failures open its breaker, which pauses deliveries. `retry.py` decides when.
 
-Targets are stored with optimistic locking: after a conflict, a process reads the target again and reapplies
-its changes. `retry.py` decides how an attempt changes a target.
+Several processes share the stored breaker state, `Target`. Each change is therefore kept as a function until
+it is written: if another process wrote first, the function is applied again to the newer state.
 """
 
 from __future__ import annotations
@@ -41,23 +42,24 @@ _LATEST_WEIGHT: Final = 0.3  # weight of the latest attempt in the moving averag
 
 @dataclass(slots=True)
 class CircuitBreakers:
-    """The breakers, rate limits and concurrency limits of all targets.
-
-    A rate of 0 means no limit, and an endpoint's own rate overrides `webhook_rate_per_s`. With
-    `hold_unknown_mails`, a mail whose lease expired waits for an operator, because it may have been sent.
-    """
+    """The breakers, rate limits and concurrency limits of all targets."""
 
     deliveries: Deliveries
     action_executor: ActionExecutor
     clock: Clock
     mail_rate_per_s: float = 0.0
+    """The rate limit of each relay, which is a mail server of the deployment itself; 0 for no limit."""
     webhook_rate_per_s: float = 0.0
+    """The rate limit of endpoints that set none of their own; 0 for no limit."""
     hold_unknown_mails: bool = False
+    """Whether a mail whose claim expired waits for an operator, because it may have been sent."""
     _stored: dict[str, Target] = field(default_factory=dict)
+    """The targets as last read or written, by name."""
     _targets: dict[str, Target] = field(default_factory=dict)
     """The targets of `_stored` with the unwritten `_changes` applied, by name."""
     _changes: dict[str, list[TargetChange]] = field(default_factory=dict)
     _latency_s: dict[str, float] = field(default_factory=dict)
+    """The moving average of each target's latency, the least recently used target first."""
     _refreshed_s: float = -limits.TARGETS_FRESH_S
     """The monotonic time of the last refresh. The default makes the targets stale at startup."""
 
@@ -81,7 +83,7 @@ class CircuitBreakers:
         self._targets, self._refreshed_s = targets, now_s
 
     def states(self) -> dict[TargetState, int]:
-        """Count the stored targets by breaker state. The pseudo-target `TRANSPORT` is not counted."""
+        """Count the targets by breaker state. `TRANSPORT` is no real target; see `announce_transport`."""
         counts = dict.fromkeys(TargetState, 0)
         for target in self._targets.values():
             counts[target.state] += target.name != TRANSPORT
@@ -99,8 +101,8 @@ class CircuitBreakers:
         """
         rate_per_s = self.mail_rate_per_s
         by_target = {
-            channel: ConcurrencyLimit(free, rate_per_s, _burst(rate_per_s), self.hold_unknown_mails)
-            for channel, free in relay_capacity.items()
+            channel: ConcurrencyLimit(capacity, rate_per_s, _burst(rate_per_s), self.hold_unknown_mails)
+            for channel, capacity in relay_capacity.items()
         }
         default = ConcurrencyLimit(
             min(webhook_capacity, limits.WEBHOOKS_PER_ENDPOINT),
@@ -112,9 +114,9 @@ class CircuitBreakers:
                 continue
             endpoint = endpoints.get(name)
             rate_per_s = (endpoint.rate_per_s if endpoint is not None else 0.0) or self.webhook_rate_per_s
-            hold = endpoint is not None and endpoint.on_unknown is OnUnknown.HOLD
+            hold_unknown = endpoint is not None and endpoint.on_unknown is OnUnknown.HOLD
             available = min(webhook_capacity, self._endpoint_max(name) - in_flight.get(name, 0))
-            limit = ConcurrencyLimit(max(0, available), rate_per_s, _burst(rate_per_s), hold)
+            limit = ConcurrencyLimit(max(0, available), rate_per_s, _burst(rate_per_s), hold_unknown)
             if limit != default:
                 by_target[name] = limit
         return ConcurrencyLimits(default, by_target)
@@ -131,6 +133,7 @@ class CircuitBreakers:
             return limits.WEBHOOKS_PER_SLOW_ENDPOINT
         limit = limits.WEBHOOKS_PER_ENDPOINT_MAX
         if latency_s > _FAST_ENDPOINT_S:
+            # Twice the latency halves the limit.
             limit = round(limit * _FAST_ENDPOINT_S / latency_s)
         return max(limits.WEBHOOKS_PER_ENDPOINT, limit)
 
@@ -142,7 +145,7 @@ class CircuitBreakers:
         """Update a target's latency and breaker state after an attempt."""
         name = notice.target
         now_ms = self.clock.now_ms()
-        if attempt.code is not None:
+        if attempt.code is not None:  # the target answered with a status code
             self._record_latency(name, seconds)
         self._change(name, target_change(notice, attempt, now_ms))
 
@@ -158,17 +161,18 @@ class CircuitBreakers:
         for name in list(self._changes):
             changes = self._changes[name]
             while True:
-                count = len(changes)
+                change_count = len(changes)
                 # This copy has the changes already; the stored one does not.
                 current = self._targets.get(name, Target(name))
                 if await self.action_executor.change_target(current):
                     break
+                # Another process wrote first, so apply the changes to its version.
                 reloaded = await self.deliveries.targets([name])
                 self._stored[name] = reloaded[0] if reloaded else Target(name)
                 self._targets[name] = _apply_changes(self._stored[name], changes)
             _log_change(self._stored.get(name, Target(name)), current)
             self._stored[name] = written = replace(current, version=current.version + 1)
-            del changes[:count]  # attempts that ended during the write are written next time
+            del changes[:change_count]  # attempts that ended during the write are written next time
             self._targets[name] = _apply_changes(written, changes)
             if not changes:
                 del self._changes[name]
@@ -189,9 +193,10 @@ class CircuitBreakers:
 
 
 async def announce_transport(deliveries: Deliveries, action_executor: ActionExecutor, channel: str) -> None:
-    """Store whether mails are sent or written to files, because other services may be configured differently.
+    """Tell the other services, whose settings may differ, whether mails are sent or written to files.
 
-    The channel's name is kept in the `why` field of the pseudo-target `TRANSPORT`.
+    The table of targets serves as shared storage: the channel's name goes into the free-text field `why` of a
+    reserved row, `TRANSPORT`.
     """
     stored = next(iter(await deliveries.targets([TRANSPORT])), Target(TRANSPORT))
     if stored.why != channel:

@@ -1,9 +1,14 @@
-"""Claims due notices (pending mails and webhooks) and sends them with limited concurrency.
+"""Sends the queued mails and webhooks, called notices, with limited concurrency.
 
-A claim is a lease: a notice is in flight until its result is recorded with the claim's fencing token. If this
-process dies meanwhile, another one reclaims its notices with an unknown outcome.
+Each `step` claims due notices from a store that several processes share, builds their messages, and starts
+one task per notice. The tasks collect their results in memory, and `flush` writes them in batches.
 
-Each target's concurrency depends on its latency, so a slow target cannot starve the others.
+A claim is a lease. If this process dies, the lease expires and another process claims the notice, without
+knowing whether it was sent. Each claim increments the notice's `fence`, so that the store can recognize a
+late result of an older claim.
+
+There are two concurrency limits. The mail limit covers the deployment's own mail servers (relays). The
+webhook limit covers all external notices: webhooks, and mails through an organizer's own mail account.
 """
 
 from __future__ import annotations
@@ -66,14 +71,15 @@ class Dispatcher:
     throttle: Callable[[], Awaitable[None]]
     """A callback that is awaited between small batches of work, and may delay the next batch."""
     horizon: PlanningHorizon
-    """The progress of creating notices from recorded changes, which is used to keep mails in order."""
+    """Tells whether a mail must wait, because notices about earlier changes may not have been created yet."""
     lease_s: float
     base_mail_limit: int = limits.NOTICE_IN_FLIGHT_MAX
-    """The limit of concurrent mails while a relay (the deployment's mail server) is slow."""
+    """The limit of concurrent mails while a relay is slow."""
     tracer: Tracer = OFF
     breakers: CircuitBreakers | None = None
     endpoints: WebhookEndpoints | None = None
     budgets: MailBudgets | None = None
+    """The sending quotas of mail accounts."""
     _refusal_classifier: RefusalClassifier = field(default_factory=RefusalClassifier)
     _gauges: BacklogGauges = field(init=False)
     _sending: dict[str, asyncio.Task[None] | None] = field(default_factory=dict)
@@ -98,6 +104,7 @@ class Dispatcher:
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
     _pause_s: float = 0.0
+    """The current pause between claims, which doubles while messages cannot be prepared."""
     _paused_until_s: float = 0.0
 
     def __post_init__(self) -> None:
@@ -146,15 +153,15 @@ class Dispatcher:
         }
 
     async def forget(self, notices: list[str], naming: Sequence[str] = ()) -> None:
-        """Erase the messages of these notices: wait for running sends, cancel pending ones, and delete stored
-        copies.
+        """Delete the messages to a person whose data is being erased. `notices` are their ids.
 
-        `naming` are other people's notices that mention an erased person. Their stored copies are deleted
-        too, and unsent ones are rendered again.
+        Running sends are awaited, pending ones are cancelled, and stored copies are deleted. `naming` are the
+        ids of other people's notices that mention the person. Their stored copies are deleted too, and unsent
+        ones are rendered again.
         """
-        unsent = {notice for notice in naming if self._sending.get(notice, self) is None}
-        self._outdated_ids |= unsent
-        notices = [*notices, *(notice for notice in naming if notice not in unsent)]
+        not_started = {notice for notice in naming if self._sending.get(notice, self) is None}
+        self._outdated_ids |= not_started
+        notices = [*notices, *(notice for notice in naming if notice not in not_started)]
         if not notices:
             return
         self._erased_ids.update(notice for notice in notices if self._sending.get(notice, self) is None)
@@ -187,20 +194,19 @@ class Dispatcher:
         await self._drain()
 
     async def step(self) -> bool:
-        """Claim and start as many notices as there is capacity for; returns whether to claim again at
-        once."""
-        mail_slots, webhook_slots = self._capacity()
-        if (not mail_slots and not webhook_slots) or self.clock.monotonic_s() < self._paused_until_s:
+        """Claim and start as many notices as there is capacity for. Return whether to claim again at once."""
+        mail_slots, external_slots = self._capacity()
+        if (not mail_slots and not external_slots) or self.clock.monotonic_s() < self._paused_until_s:
             return False
         await self.throttle()
         await self.clock.synchronize()  # a wrong clock would treat other processes' leases as expired
         if self.clock.needs_time_correction:
             await self._correct_times()
-        concurrency_limits = await self._concurrency_limits(mail_slots, webhook_slots)
+        concurrency_limits = await self._concurrency_limits(mail_slots, external_slots)
         claimed_s = self.clock.monotonic_s()
         now_ms = self.clock.now_ms()
         # `buggify` injects faults in simulations, and is always false in production.
-        limit = 1 if buggify("dispatcher.claim_one") else mail_slots + webhook_slots
+        limit = 1 if buggify("dispatcher.claim_one") else mail_slots + external_slots
         lease_s = INJECTED_DELAY_S if buggify("dispatcher.short_lease") else self.lease_s
         self._claim_now = False  # a wake-up from here on may be too late for this claim
         claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), concurrency_limits)
@@ -225,10 +231,11 @@ class Dispatcher:
                 [claim for claim in claimed if self._sending.get(claim.notice.id, self) is None]
             )
         external_count = sum(claim.notice.is_external for claim in claimed)
+        # If the claim filled all slots of either kind, more notices are probably due.
         claim_again = (
             len(claimed) == limit
             or 0 < mail_slots <= len(claimed) - external_count
-            or 0 < webhook_slots <= external_count
+            or 0 < external_slots <= external_count
         )
         # Otherwise nothing is due until something happens. Only a rate limit allows more as time passes.
         self._claim_now |= claim_again or (self.breakers is not None and self.breakers.mail_rate_per_s > 0)
@@ -263,20 +270,23 @@ class Dispatcher:
             self._paused_until_s = self.clock.monotonic_s() + self._pause_s
 
     def _capacity(self) -> tuple[int, int]:
-        """Return how many mails and webhooks may be claimed.
+        """Return how many relayed mails and how many external notices may be claimed.
 
         Small numbers become 0, because each claim costs a transaction.
         """
         limit = self.mails_max
-        mails = limit - (len(self._sending) - self._external_in_flight)
-        if mails < min(limits.NOTICE_CLAIM_MAX, (limit + 1) // 2):
-            mails = 0
-        webhooks = limits.WEBHOOKS_IN_FLIGHT_MAX - self._external_in_flight
+        mail_slots = limit - (len(self._sending) - self._external_in_flight)
+        if mail_slots < min(limits.NOTICE_CLAIM_MAX, (limit + 1) // 2):
+            mail_slots = 0
+        external_slots = limits.WEBHOOKS_IN_FLIGHT_MAX - self._external_in_flight
         has_accounts = self.channels.router is not None and self.channels.router.has_seen_account
-        may_have_external = self.endpoints is not None and (mails or self.endpoints.by_id or has_accounts)
-        if not may_have_external or webhooks < limits.NOTICE_CLAIM_MAX:
-            webhooks = 0
-        return min(mails, limits.NOTICE_CLAIM_MAX), min(webhooks, limits.WEBHOOKS_CLAIM_MAX)
+        # Offer external slots if mails are claimed anyway, or if an endpoint or mail account is known.
+        may_have_external = self.endpoints is not None and (
+            mail_slots or self.endpoints.by_id or has_accounts
+        )
+        if not may_have_external or external_slots < limits.NOTICE_CLAIM_MAX:
+            external_slots = 0
+        return min(mail_slots, limits.NOTICE_CLAIM_MAX), min(external_slots, limits.WEBHOOKS_CLAIM_MAX)
 
     async def _concurrency_limits(self, mails: int, webhooks: int) -> ConcurrencyLimits | None:
         if self.breakers is None:
@@ -309,7 +319,10 @@ class Dispatcher:
                     self._start_send(claim, build_message, deadline_s)
 
     async def _requeue_early_mails(self, claimed: Sequence[ClaimedNotice]) -> Sequence[ClaimedNotice]:
-        """Requeue mails whose predecessors may not have been planned at claim time, and return the rest."""
+        """Requeue mails that could overtake a mail which was not yet queued at claim time.
+
+        Return the rest.
+        """
         early = {claim.notice.id: claim for claim in claimed if self.horizon.is_early(claim)}
         if not early:
             return claimed
@@ -321,13 +334,13 @@ class Dispatcher:
 
     async def _reserve_budget(self, claimed: Sequence[ClaimedNotice]) -> Sequence[ClaimedNotice]:
         """Requeue mails that exceed their account's budget, and return the rest."""
-        waits = self.budgets and await self.budgets.reserve(claimed)
-        if not waits:
+        wait_ms_by_id = self.budgets and await self.budgets.reserve(claimed)
+        if not wait_ms_by_id:
             return claimed
         for claim in claimed:
-            if claim.notice.id in waits:
-                self._requeue(claim, OVER_BUDGET, waits[claim.notice.id], expected=True)
-        return [claim for claim in claimed if claim.notice.id not in waits]
+            if claim.notice.id in wait_ms_by_id:
+                self._requeue(claim, OVER_BUDGET, wait_ms_by_id[claim.notice.id], expected=True)
+        return [claim for claim in claimed if claim.notice.id not in wait_ms_by_id]
 
     def _can_send(self, claimed: ClaimedNotice) -> bool:
         """Return whether a claimed notice can be sent. If not, requeue it or mark it as dead."""
@@ -374,9 +387,8 @@ class Dispatcher:
         task = asyncio.current_task()
         assert task is not None
         expires_s = loop.time() + max(0.0, deadline_s - started_s)
-        lease_timer = loop.call_at(
-            expires_s, task.cancel
-        )  # `asyncio.timeout` takes ten times as long to set up
+        # Cancel the send before the lease ends. `asyncio.timeout` takes ten times as long to set up.
+        lease_timer = loop.call_at(expires_s, task.cancel)
         try:
             attempt = await message.send()
         except asyncio.CancelledError:
@@ -393,19 +405,19 @@ class Dispatcher:
             lease_timer.cancel()
         now_ms = self.clock.now_ms()
         ended_s = self.clock.monotonic_s()
-        seconds = ended_s - started_s
+        latency_s = ended_s - started_s
         # Reclassify an ambiguous refusal, using the outcomes of other mails through the same account.
         attempt = self._refusal_classifier.resolve(claimed, message.address, attempt, started_s, ended_s)
-        self.metrics.attempted(notice.channel, attempt.sent, seconds)
+        self.metrics.attempted(notice.channel, attempt.sent, latency_s)
         self._trace(claimed, attempt, started_s, ended_s)
         if attempt.sent is SendOutcome.ACCEPTED:
             self.metrics.delivered(max(0.0, (now_ms - notice.created_ms) / 1000))
         if self.breakers is not None:
-            self.breakers.record(notice, attempt, seconds)
+            self.breakers.record(notice, attempt, latency_s)
         sender = self.channels.senders[notice.channel]
-        hold = sender.holds_unknown(notice.target)
+        hold_unknown = sender.holds_unknown(notice.target)
         result = result_of(
-            claimed, attempt, now_ms, self.entropy, sender.schedule, hold=hold, started_ms=started_ms
+            claimed, attempt, now_ms, self.entropy, sender.schedule, hold=hold_unknown, started_ms=started_ms
         )
         self._finish(claimed, replace(result, bounced=message.address) if attempt.bounced else result)
 
@@ -418,7 +430,7 @@ class Dispatcher:
         self, claimed: ClaimedNotice, detail: str, wait_ms: int | None = None, *, expected: bool = False
     ) -> None:
         """Return a notice to the queue without an attempt. An `expected` delay is not logged."""
-        if wait_ms is None:  # no attempt was spent, so the number of claims says how long to wait
+        if wait_ms is None:  # back off by the number of claims (`fence`), since no attempt is counted
             wait_ms = delay_ms((claimed.fence + 1) // 2, self.entropy)
             wait_ms = min(wait_ms, round(limits.REQUEUE_DELAY_MAX_S * 1000))
         self._finish_without_attempt(
@@ -433,6 +445,7 @@ class Dispatcher:
         self._finish(claimed, result, expected=expected)
 
     def _finish(self, claimed: ClaimedNotice, result: Result, *, expected: bool = False) -> None:
+        """Free the notice's slot, and keep its result for the next `flush`."""
         notice = claimed.notice
         if notice.id in self._newer_fences:
             result = replace(result, fence=self._newer_fences.pop(notice.id))

@@ -1,17 +1,11 @@
-"""Builds the `.ics` attachment (RFC 5545, iTIP RFC 5546), which adds the event to the recipient's calendar.
+"""Builds a mail's `.ics` attachments (RFC 5545, RFC 5546), which add events to the recipient's calendar.
 
-The icalendar package builds the common part once; the recipient's lines are inserted. Times are in UTC, so
-the file needs no time zone rules. The registration's link and ticket codes are left out, because they give
-access to the tickets and calendars are often shared.
+A confirmation carries a REQUEST file. If the event is later moved or cancelled, the next mail's file has the
+same UID and a higher SEQUENCE, so the calendar updates its entry.
 
-The UID is the registration's id and never changes. SEQUENCE is the number of the fact (the recorded change)
-behind the mail. It rises with every change of the registration or its event, so an older mail never overrides
-a newer mail. A restore from backup reuses fact numbers but skips ticket numbers, so the count of skipped
-ticket numbers is added to keep SEQUENCE rising.
-
-A REQUEST or CANCEL has only one UID (RFC 5546, 3.2), and Outlook reads only its first event. A mail about
-several events therefore has one file per event (RFC 6047, 2.4) or, if there are many, a single PUBLISH file
-to import.
+For speed, the lines about the event are built once, and each recipient's lines are inserted. Times are in
+UTC, so the file needs no time zone rules. The registration's link and ticket codes are left out, because they
+give access to the tickets and calendars are often shared.
 """
 
 from __future__ import annotations
@@ -40,6 +34,7 @@ _MAILTO_SAFE_CHARS: Final = "@!$'*+=~"
 """The punctuation that needs no escaping in a `mailto:` URI."""
 _URI_SAFE_ADDRESS: Final = re.compile(r"[\w.~@-]+", re.ASCII)  # most addresses; `quote` is slow
 _ORGANIZER: Final = re.compile(rb"^ORGANIZER(?:[^\r]|\r\n )*\r\n", re.MULTILINE)
+"""Matches the ORGANIZER line with its folded continuation lines."""
 _CALENDAR_FOOTER: Final = b"END:VCALENDAR\r\n"
 _LINE_BYTES: Final = 75  # RFC 5545, 3.1: without the line break
 
@@ -48,8 +43,15 @@ class Entry(NamedTuple):
     """The recipient's part of a calendar entry."""
 
     uid: str
+    """The registration's id, which never changes."""
     sequence: int
+    """Rises with every change of the registration or its event, so an older mail never overrides a newer one.
+
+    It is the number of the change behind the mail, plus an offset that keeps it rising after a restore from
+    backup.
+    """
     stamp_ms: int
+    """The time for DTSTAMP."""
     name: str
     email: str
 
@@ -61,7 +63,7 @@ class CalendarFile(NamedTuple):
 
 
 class Invite:
-    """The calendar file of one event, in one language, for one method."""
+    """The calendar file of one event, in one language, for one method (REQUEST or CANCEL)."""
 
     __slots__ = ("_encoded_prefix", "_suffix", "_unencoded_tail", "method")
 
@@ -75,28 +77,28 @@ class Invite:
         join_url: str = "",
     ) -> None:
         self.method = method
-        before, self._suffix = _event_lines(
+        prefix, self._suffix = _event_lines(
             event, locale, organizer, page_url, join_url, cancelled=method == CANCEL
         )
-        before = _calendar_header(method) + before
+        prefix = _calendar_header(method) + prefix
         # Encode whole base64 lines of the common prefix once. The remainder is encoded per recipient.
-        full_lines_size = len(before) // BASE64_LINE_BYTES * BASE64_LINE_BYTES
-        self._encoded_prefix = base64_lines(before[:full_lines_size])
-        self._unencoded_tail = before[full_lines_size:]
+        full_lines_size = len(prefix) // BASE64_LINE_BYTES * BASE64_LINE_BYTES
+        self._encoded_prefix = base64_lines(prefix[:full_lines_size])
+        self._unencoded_tail = prefix[full_lines_size:]
 
     def files(self, entry: Entry) -> list[CalendarFile]:
         """Return the recipient's calendar file, as a list of one."""
-        personal = _identity_lines(entry.uid, entry.sequence, entry.stamp_ms) + _attendee_line(
+        recipient_lines = _identity_lines(entry.uid, entry.sequence, entry.stamp_ms) + _attendee_line(
             entry.name, entry.email
         )
         content = self._encoded_prefix + base64_lines(
-            self._unencoded_tail + personal + self._suffix + _CALENDAR_FOOTER
+            self._unencoded_tail + recipient_lines + self._suffix + _CALENDAR_FOOTER
         )
         return [CalendarFile("invite.ics", self.method, content)]
 
 
 class DayInvites:
-    """The calendar files for some of an event's days."""
+    """The calendar files for the given days of a multi-day event. Each day becomes its own calendar entry."""
 
     def __init__(
         self,
@@ -140,9 +142,14 @@ def calendar_files(
     *,
     in_one_file: bool = False,
 ) -> list[CalendarFile]:
-    """Return the calendar files of a mail. `organizer` and `attendee` are (name, address) pairs."""
-    sends_invitations = len(entries) <= (1 if in_one_file else limits.MAIL_INVITATIONS_MAX)
-    attendee_line = _attendee_line(*attendee) if sends_invitations else b""  # PUBLISH allows none
+    """Return the calendar files of a mail. `organizer` and `attendee` are (name, address) pairs.
+
+    A REQUEST or CANCEL has only one UID (RFC 5546, 3.2), and Outlook reads only its first event. Each event
+    therefore gets its own file (RFC 6047, 2.4). If that makes too many files, all events go into a single
+    PUBLISH file, which the recipient imports.
+    """
+    one_file_per_event = len(entries) <= (1 if in_one_file else limits.MAIL_INVITATIONS_MAX)
+    attendee_line = _attendee_line(*attendee) if one_file_per_event else b""  # PUBLISH allows none
     components = []
     for entry in entries:
         page_url = f"{base_url}/e/{entry.event.id}"
@@ -152,7 +159,7 @@ def calendar_files(
         components.append(
             before + _identity_lines(entry.uid, entry.sequence, stamp_ms) + attendee_line + after
         )
-    if not sends_invitations:
+    if not one_file_per_event:
         return [
             CalendarFile(
                 "dates.ics",
@@ -223,11 +230,11 @@ def _cached_event_lines(
 
     Building takes a millisecond, hence the cache.
     """
-    entry = build_calendar_entry(title, venue, times_ms, page_url, cancelled=cancelled, join_url=join_url)
+    component = build_calendar_entry(title, venue, times_ms, page_url, cancelled=cancelled, join_url=join_url)
     name, address = organizer
-    entry.add("organizer", icalendar.vCalAddress(_mailto(address), params={"CN": _parameter(name)}))
-    entry.add(_RECIPIENT_MARKER, "1")
-    before, _, after = entry.to_ical().partition(f"{_RECIPIENT_MARKER}:1\r\n".encode())
+    component.add("organizer", icalendar.vCalAddress(_mailto(address), params={"CN": _parameter(name)}))
+    component.add(_RECIPIENT_MARKER, "1")
+    before, _, after = component.to_ical().partition(f"{_RECIPIENT_MARKER}:1\r\n".encode())
     assert after, "the entry has its marker"
     return before, after
 

@@ -1,8 +1,8 @@
-"""The language of organizers' custom texts: a small part of Jinja2 whose cost is known before it runs.
+"""The template language in which organizers customize mails: a subset of Jinja2 with a predictable cost.
 
 A template can insert values, choose with `if`, and repeat with `for` over a literal list or range. It cannot
-compute, call, define or include anything. So its cost follows from its source, and one that would take long
-is rejected with the reason when it is saved.
+compute, call, define or include anything. Its cost therefore follows from its source: the body of `{% for i
+in range(10) %}` counts ten times. An expensive template is rejected when it is saved.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ _COMPOUND: Final = (
     nodes.Tuple,
     nodes.List,
 )
+"""The expressions that are allowed if all their operands are."""
 _CONSTRUCT_NAMES: Final[Mapping[type[nodes.Node], str]] = {
     nodes.Macro: "macro",
     nodes.CallBlock: "call",
@@ -67,7 +68,10 @@ class Vocabulary:
     common: frozenset[str]
     """The variables whose values are the same for all recipients."""
     personal: frozenset[str]
-    """The variables that differ by recipient. They can be output, but not tested or filtered."""
+    """The variables that differ by recipient. They can be output, but not tested or filtered.
+
+    A template is rendered once for many recipients, so it only sees placeholders for these values.
+    """
     allows_personal: bool = True
     """Whether personal variables are allowed at all. They are not allowed in a subject."""
 
@@ -85,7 +89,7 @@ def compile_template(field: str, source: str, vocabulary: Vocabulary, *, html: b
     except RecursionError:
         raise _too_deep(field) from None
     except (TemplateError, SyntaxError, ValueError, OverflowError) as error:
-        if isinstance(error, TemplateFault):
+        if isinstance(error, TemplateFault):  # the checker's own fault, which is a ValueError too
             raise
         raise TemplateFault(field, "template_unreadable", reason=error) from None
 
@@ -231,6 +235,7 @@ class _Checker:
             if node.node is None or node.name not in FILTERS or node.args or node.kwargs:
                 filters = ", ".join(sorted(FILTERS))
                 raise self._fault(node, "template_filter", given=node.name, expected=filters)
+            # A filter's cost grows with its input, so assume that it gets the template's longest literal.
             self._add_steps(times * (self._longest_literal // _VALUE_CHARS), depth)
             for operand in _filter_operands(node):
                 self._check_expression(operand, times, depth + 1)
@@ -248,6 +253,10 @@ class _Checker:
             raise self._unsupported(node)
 
     def _check_name(self, node: nodes.Name) -> None:
+        """Allow common and loop variables.
+
+        `_check_output` has already accepted valid uses of personal ones.
+        """
         name = node.name
         if name in self._vocabulary.common or name in self._loop_variables:
             return
@@ -277,7 +286,10 @@ class _Checker:
 
 
 def _filter_operands(node: nodes.Filter) -> Iterator[nodes.Node]:
-    """Yield the filtered value, and the arguments after `*` and `**`, which stored templates may have."""
+    """Yield the filtered value, and any unpacked arguments, as in `title | trim(**{"chars": "x"})`.
+
+    Ordinary filter arguments are rejected, but templates that are already stored may have unpacked ones.
+    """
     for child in node.iter_child_nodes():
         if child is node.dyn_kwargs and isinstance(child, nodes.Dict):
             for pair in child.items:

@@ -1,7 +1,9 @@
 """Validates, compiles and caches custom texts: the mail templates that organizers write.
 
-Like the built-in texts, they are rendered once for all recipients, with blanks (placeholders) for personal
-values. The template variable `seats` holds the ticket list.
+For example, an organizer replaces the built-in confirmation with "Hello {{ name }}, see you at {{ title }}".
+The text is rendered once for all recipients: `title` is filled in, and the personal value `name` becomes a
+blank, a placeholder that is filled for each mail. If the organizer wrote no HTML, it is derived from the
+plain text. One-off messages to attendees (`NoticeKind.MESSAGE`) work the same way, but use Markdown.
 """
 
 from __future__ import annotations
@@ -171,7 +173,9 @@ class CustomText:
 
     @cached_property
     def used_personal_variables(self) -> frozenset[str]:
-        """The personal variables that both the plain text and the HTML use."""
+        """The personal variables that both the plain text and the HTML use, so that every reader sees
+        them.
+        """
         sources = self.draft.text, self.draft.html or self.draft.text
         return TEMPLATE_VOCABULARY.personal.intersection(*map(variables_in, sources))
 
@@ -201,16 +205,17 @@ class CustomText:
         elif self._html is None:
             html = _text_to_html_page(escape(text), _brand_html(values))
         else:
-            marked = {name: Markup(placeholder) for name, placeholder in blanks.items()}  # noqa: S704 - a fixed text
-            html = render_custom_template("html", self._html, {**values, **marked})
+            html_blanks = {name: Markup(placeholder) for name, placeholder in blanks.items()}  # noqa: S704 - a fixed text
+            html = render_custom_template("html", self._html, {**values, **html_blanks})
         if self._html is None and is_right_to_left(self.draft.text):
             html = _BLOCK_TAG.sub(r'\g<0> dir="auto"', html)
         return subject, _with_final_newline(text), _with_final_newline(html)
 
     def render_for_page(self, values: Mapping[str, Any], name: str, link: str) -> tuple[str, Markup]:
-        """Render a message's subject and HTML for a web page.
+        """Render the subject and HTML of a message that is shown on the recipient's order page.
 
-        Of the personal values, only name and link are set.
+        Of the personal values, only name and link are set. The name is inserted last, so that it is not read
+        as Markdown.
         """
         personal = dict.fromkeys(TEMPLATE_VOCABULARY.personal, "") | {"name": blank("name"), "link": link}
         html = markdown_to_html(
@@ -227,6 +232,7 @@ class CustomTextCache:
     def __init__(self, notification_settings: NotificationSettingsStore | None = None) -> None:
         self._notification_settings = notification_settings
         self._revision: int | None = None
+        # Each organizer's stored templates, by (kind of mail, language tag).
         self._by_organizer: dict[str, dict[tuple[str, str], NoticeTemplate]] = {}
         self._compiled: dict[tuple[str, str, str, int, int], CustomText | None] = {}
         self._lookups: dict[tuple[str, str, str, str], CustomText | None] = {}
@@ -270,10 +276,11 @@ class CustomTextCache:
         """Return the best of these templates for a recipient, in the order of preference of `find`."""
         candidates = {template.locale: template for template in templates if template.kind == kind}
         for preferred in (locale, default):
-            while tag := best_tag((preferred,), candidates):
-                custom = self._compile(candidates.pop(tag))
-                if custom is not None:
-                    return custom
+            # If a template does not compile, try the next best match for the language.
+            while language_tag := best_tag((preferred,), candidates):
+                custom_text = self._compile(candidates.pop(language_tag))
+                if custom_text is not None:
+                    return custom_text
             if best_tag((preferred,), _BUILT_IN_FIRST) is not None:
                 return None
         return None
@@ -315,8 +322,9 @@ def status_of(kind: NoticeKind) -> RegistrationStatus:
 
 
 def samples(kind: NoticeKind) -> Iterator[dict[str, Any]]:
-    """Yield sample values for every variant of a kind: each status, for contacts and single-ticket
-    holders, with and without the optional values.
+    """Yield the sample values with which a template for this kind of mail is tested before it is saved.
+
+    They cover each registration status, buyers and their guests (`single`), with and without optional values.
     """
     for status in (kind.spec.status,) if kind.spec.status else _SAMPLE_STATUSES:
         for single in (False, True):
@@ -377,6 +385,7 @@ _STYLES: Final = {
     "<table>": '<table cellpadding="6" style="border-collapse:collapse;margin:0 0 14px">',
 }
 _BLOCK_TAG: Final = re.compile(r"<(?:p|h\d|[ou]l|table)\b(?![^>]* dir=)")
+"""Matches the start of a block element that has no text direction yet."""
 _URL_BLANK: Final = re.compile("|".join(map(blank, ("link", "unsubscribe", "earlier"))))
 _SCHEME_OF_BLANK: Final = re.compile(f"https://(?={_URL_BLANK.pattern})")
 _PAGE: Final = (
@@ -396,7 +405,10 @@ def _brand_html(values: Mapping[str, Any]) -> str:
 
 
 def _render_markdown(source: str, brand: str) -> tuple[str, str]:
-    """Render a Markdown message as plain text and as HTML."""
+    """Render a Markdown message as plain text and as HTML.
+
+    The `seats` blank will be filled with table rows that list the tickets, so it is wrapped in a table.
+    """
     source = _URL_BLANK.sub(r"https://\g<0>", source)  # so that Markdown treats these blanks as URLs
     parts = [str(markdown_to_html(part)) for part in source.split(blank("seats"))]
     html = _TABLE.format(blank("seats")).join(parts)
@@ -420,8 +432,8 @@ def _text_to_html_page(text: str, brand: str) -> str:
 
 def _html_paragraph(text: str) -> list[str]:
     lines = "<br>\n".join(text.strip().split("\n"))
-    for url, link in _LINKS.items():
-        lines = lines.replace(url, link)
+    for url_blank, link in _LINKS.items():
+        lines = lines.replace(url_blank, link)
     return [_PARAGRAPH.format(lines)] if lines else []
 
 

@@ -1,8 +1,10 @@
-"""The mail channel: turns the notices (queued mails) that the dispatcher has claimed into sendable mails.
+"""Turns notices (queued mails) into mails that are ready to send.
 
-Data is loaded per batch, and each mail is rendered just before it is sent. Direct mails, such as sign-in
-links, are stored already rendered. Mail to a suppressed address (bounced, unsubscribed or blocked) is
-dropped. An organizer's own mail account, if any, replaces the deployment's transport.
+The dispatcher passes a batch of notices to `MailSender.prepare`, which loads their data at once and returns
+one builder function per notice. A builder renders its mail just before sending, or says why nothing is sent,
+for example because the address has bounced. Direct mails, such as sign-in links, are stored already rendered.
+
+A mail goes through the organizer's own mail account if there is one, and otherwise through `transport`.
 """
 
 from __future__ import annotations
@@ -75,19 +77,19 @@ class MailSender:
                 organizers_to_reroute.append(claim.notice.organizer)
             else:
                 correctly_routed.append(claim)
-        moved = router and await router.reroute(dict.fromkeys(organizers_to_reroute))
+        rerouted = router and await router.reroute(dict.fromkeys(organizers_to_reroute))
         # Retry at once (0 ms) if the mails were rerouted, and otherwise after the default backoff (None).
-        requeue = NoMessage(NoticeStatus.PENDING, "its mail account changed", 0 if moved else None)
+        requeue = NoMessage(NoticeStatus.PENDING, "its mail account changed", wait_ms=0 if rerouted else None)
         loaded = await self._load(correctly_routed)
         contents = [loaded.get(notice.id, requeue) for notice in notices]
-        hashes = list(map(self._address_hashes, notices, contents))
-        suppressed = await self._suppression_reasons(notices, contents, hashes)
+        hashes_per_notice = list(map(self._address_hashes, notices, contents))
+        suppression_reasons = await self._suppression_reasons(notices, contents, hashes_per_notice)
         return [
             partial(NoMessage, NoticeStatus.SUPPRESSED, reason)
             if reason is not None
-            else partial(self._build_message, content, account, addresses[0] if addresses else "")
-            for content, account, addresses, reason in zip(
-                contents, accounts, hashes, suppressed, strict=True
+            else partial(self._build_message, content, account, address_hashes[0] if address_hashes else "")
+            for content, account, address_hashes, reason in zip(
+                contents, accounts, hashes_per_notice, suppression_reasons, strict=True
             )
         ]
 
@@ -160,7 +162,7 @@ class MailSender:
             # The PDFs are still being rendered, so the mail is requeued.
             if isinstance(files_or_wait_s, float):
                 return NoMessage(
-                    NoticeStatus.PENDING, "its invoice is being drawn", round(files_or_wait_s * 1000)
+                    NoticeStatus.PENDING, "its invoice is being drawn", wait_ms=round(files_or_wait_s * 1000)
                 )
             files = files_or_wait_s
         try:
@@ -172,9 +174,10 @@ class MailSender:
             return NoMessage(NoticeStatus.DEAD, f"no mail can be written: {type(error).__name__}")
 
     def _address_hashes(self, notice: Notice, content: _Content) -> list[str]:
-        """Return the hash of the recipient's canonical address, then those of its other stored spellings.
+        """Return the hashes under which suppressions of the recipient's address may be stored.
 
-        The list is empty for a mandatory direct mail: the recipient requested it, so no suppression applies.
+        The canonical spelling comes first, followed by legacy spellings of release 0.1. The list is empty for
+        a direct mail without an unsubscribe category: the recipient requested it, so no suppression applies.
         """
         if isinstance(content, NoticeData):
             email = content.person.email
@@ -182,15 +185,15 @@ class MailSender:
             email = content.recipient
         else:
             return []
-        return [self._hashes.of(notice.organizer, form) for form in stored_email_forms(email)]
+        return [self._hashes.of(notice.organizer, spelling) for spelling in stored_email_forms(email)]
 
     async def _suppression_reasons(
         self, notices: Sequence[Notice], contents: Sequence[_Content], hashes: Sequence[list[str]]
     ) -> list[str | None]:
         """Return the reason why each notice is suppressed, or None if it may be sent."""
         pairs_per_notice = [
-            [(notice.organizer, address) for address in addresses]
-            for notice, addresses in zip(notices, hashes, strict=True)
+            [(notice.organizer, address_hash) for address_hash in address_hashes]
+            for notice, address_hashes in zip(notices, hashes, strict=True)
         ]
         canonical_pairs = sorted({pairs[0] for pairs in pairs_per_notice if pairs})
         stores = self.stores
@@ -221,21 +224,24 @@ async def _suppressed_categories(
 ) -> frozenset[str]:
     """Return the suppressed mail categories of an address.
 
-    `pairs` holds (organizer, address hash), with the canonical spelling first. For the other spellings, only
-    suppressions with one of the `USER_CHOSEN_REASONS` count.
+    `pairs` holds (organizer, address hash), with the canonical spelling first. A legacy spelling may be
+    another mailbox, so its bounces and complaints do not count. `suppressed` lacks the reasons, so the full
+    rows are read for each pair that it contains.
     """
     categories = set[str]()
-    for position, (organizer, address) in enumerate(pairs):
-        if (organizer, address) in suppressed:
+    for spelling_index, (organizer, address_hash) in enumerate(pairs):
+        if (organizer, address_hash) in suppressed:
             rows = await stores.notification_settings.suppressions(
                 organizer,
-                (address, ""),
+                (address_hash, ""),
                 len(CATEGORIES) + 2,  # row limit, with two more for "all mail" and invitations
             )
-            reasons = set(USER_CHOSEN_REASONS if position else Reason)
+            reasons = set(USER_CHOSEN_REASONS if spelling_index else Reason)
             if _is_mandatory_draw_mail(content):
                 reasons.remove(Reason.MANUAL)
-            categories |= {row.category for row in rows if row.address == address and row.reason in reasons}
+            categories |= {
+                row.category for row in rows if row.address == address_hash and row.reason in reasons
+            }
     return frozenset(categories)
 
 
@@ -247,10 +253,10 @@ def _is_mandatory_draw_mail(content: _Content) -> bool:
     """
     if not isinstance(content, NoticeData) or spec_of(content.notice.kind).category:
         return False
-    order = content.registration
-    is_contact = content.notice.recipient == order.person and not order.is_passed_on
-    was_listed = order.entry and (order.entry.listed or order.entry.removal)
-    return bool(is_contact and was_listed) and content.notice.kind != NoticeKind.UNVERIFIED
+    registration = content.registration
+    is_entrant = content.notice.recipient == registration.person and not registration.is_passed_on
+    was_on_draw_list = registration.entry and (registration.entry.listed or registration.entry.removal)
+    return bool(is_entrant and was_on_draw_list) and content.notice.kind != NoticeKind.UNVERIFIED
 
 
 def _why_suppressed(categories: frozenset[str], kind: str) -> str | None:

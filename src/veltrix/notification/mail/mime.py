@@ -1,8 +1,10 @@
 """Encodes the parts of a mail: texts, headers and attachments.
 
-The common text of many mails is encoded once, as an `EncodedTemplate` whose literal parts are
-quoted-printable (RFC 2045). Filling it then only encodes the personal values. Soft line breaks keep lines
-short; they are allowed anywhere and disappear when the mail is read.
+Thousands of mails share a text such as "Hello <name>, here is your ticket". `EncodedTemplate` encodes the
+literal parts once as quoted-printable (RFC 2045), so that each mail only encodes the name.
+
+An encoded line may have at most 76 characters. Each part therefore carries the lengths of its first and last
+line. Where two parts would make a line too long, they are joined by a soft line break, which readers remove.
 """
 
 from __future__ import annotations
@@ -32,9 +34,9 @@ BLANK_END: Final = "\ue001"
 _BLANK: Final = re.compile(f"{BLANK_START}([a-z_]+){BLANK_END}")
 
 _PLAIN_QP: Final = re.compile(r"[!-<>-~](?:[ -<>-~]{0,70}[!-<>-~])?")
-"""A short line that quoted-printable encoding leaves unchanged."""
+"""A short line that encoding leaves unchanged: printable ASCII without `=`, and no space at either end."""
 _NEEDS_NO_ESCAPING: Final = re.compile(r"[!#-%(-;?-~](?:[ !#-%(-;?-~]{0,70}[!#-%(-;?-~])?")
-"""A short line that needs neither quoted-printable encoding nor HTML escaping."""
+"""Like `_PLAIN_QP`, but also without the characters that HTML escapes: quotes, `&`, `<` and `>`."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -66,7 +68,7 @@ def measure_lines(text: str) -> Encoded:
 
 
 def _reserve_soft_break(value: Encoded) -> Encoded:
-    """Leaves space for a soft break at the end, because the encoder may fill the last line completely."""
+    """Leave room for a soft break at the end, because the encoder may fill the last line completely."""
     text, first_length, last_length = value
     if (first_length if last_length is None else last_length) < LINE_MAX_CHARS:
         return value
@@ -100,8 +102,9 @@ class EncodedTemplate:
     __slots__ = ("_blanks_and_literals", "_first_literal")
 
     def __init__(self, text: str) -> None:
-        begin, *pieces = _BLANK.split(text)
-        self._first_literal = _literal(begin)
+        # After the first literal, the names of blanks and literals alternate.
+        first_literal, *pieces = _BLANK.split(text)
+        self._first_literal = _literal(first_literal)
         self._blanks_and_literals = [
             (name, _literal(piece)) for name, piece in zip(pieces[::2], pieces[1::2], strict=True)
         ]
@@ -162,6 +165,7 @@ def isolate_right_to_left(text: str) -> str:
 
 
 _PHRASE: Final = re.compile(r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~ -]{1,60}")
+"""A display name that needs no quotes. 60 characters leave room on the line for the header's name."""
 _QUOTABLE: Final = re.compile(r"[ -~]{1,60}")
 _WORD_BYTES: Final = 45  # an encoded word has at most 75 characters (RFC 2047, 2), 12 of them around the data
 _FIRST_WORD_BYTES: Final = 36  # the first shares its line with the header's name
@@ -170,7 +174,7 @@ _FIRST_WORD_BYTES: Final = 36  # the first shares its line with the header's nam
 def phrase(text: str) -> str:
     """A display name for a header: bare, quoted, or in encoded words (RFC 5322, RFC 2047), folded."""
     text = clean(text)[: limits.NAME_MAX_CHARS]
-    if "=?" not in text:
+    if "=?" not in text:  # mail programs would take it for the start of an encoded word
         if _PHRASE.fullmatch(text):
             return text
         if _QUOTABLE.fullmatch(text):

@@ -100,7 +100,7 @@ class Variant(NamedTuple):
     kind: NoticeKind
     status: RegistrationStatus
     is_attendee: bool
-    """Whether the recipient only holds a ticket, and is not the order's contact."""
+    """Whether the recipient only holds a ticket in an order that somebody else (the contact) placed."""
     locale: str
     today_ms: int
     """Dates far from this time are shown with their year."""
@@ -151,6 +151,7 @@ class Variant(NamedTuple):
     has_new_join_url: bool = False
     """Whether the link to join online is the only change that the mail announces."""
     pays_later_online: bool = False
+    """Whether the organizer added the registration, and the amount due can be paid online."""
     approved: bool = False
     """Whether the mail announces the approval of an application."""
     has_decline_note: bool = False
@@ -174,7 +175,7 @@ class Variant(NamedTuple):
     schedule_moves: tuple[ScheduleMove, ...] = ()
     """The changes to the times of the recipient's own days or slots."""
     changed_version: int = 0
-    """The version of the event whose change the mail announces."""
+    """The version of the event whose change the mail announces, or 0 if it announces none."""
 
     def changes(self, event: Event) -> list[Change]:
         return changes_since(event, self.changed_version) if self.changed_version else []
@@ -204,6 +205,7 @@ class PersonalValues:
     earlier_registration_url: str = ""
     """The URL of the recipient's earlier registration for the event."""
     balance: Balance | None = None
+    """What the recipient has paid, owes or is owed; None if the mail shows no balance."""
     files: Sequence[Attachment] = ()
     file_urls: Sequence[str] = ()
     """The download URL of each attachment in `files`."""
@@ -219,7 +221,9 @@ class PersonalValues:
 
 
 class PreparedTemplate:
-    """Writes mails of one variant about one version of an event, with a custom text or Veltrix's."""
+    """Writes the mails of one variant about one event, with the organizer's `custom` text or the built-in
+    one.
+    """
 
     def __init__(
         self,
@@ -256,6 +260,7 @@ class PreparedTemplate:
             paid_elsewhere=variant.paid_elsewhere,
             itemized=self._is_custom,
         )
+        # The mail shows the most specific time: that of the slots, of one day, or of all ticket days.
         self._day = spec.day(variant.day)
         ticket_spec = spec.with_days(variant.ticket_days) if variant.ticket_days else spec
         self._shown_spec = spec.on_day(period) if (period := variant.span or self._day) else ticket_spec
@@ -272,12 +277,13 @@ class PreparedTemplate:
         )
         self.values = values = self._all_values(variant, details, branding)
         if custom is None:
-            self._text = texts.mail(variant.kind, self.language, values | self._card_values(variant))
+            self._text = texts.mail(variant.kind, self.language, values | self._event_box_values(variant))
         else:
             self._text = custom.render(values)
         self._headers = common_headers(self._text.subject, self._text_language)
 
     def _invite(self, variant: Variant, sender: SenderIdentity) -> Invite | DayInvites | None:
+        """Prepare the calendar file for the event or its days. Time slots get theirs from `_slot_files`."""
         event = self._event
         organizer = (sender.name, sender.address)
         base_url = sender.base_url
@@ -296,14 +302,17 @@ class PreparedTemplate:
         values["is_donation"] = variant.is_donation
         values["brand"] = clean(branding.name)
         values["all_tickets"] = f"{self._sender.base_url}/tickets" if self.has_link else ""
-        ticketed = variant.status is _CONFIRMED and not values["gone"] and not variant.transferred
-        values["has_wallet"] = self._sender.wallet and self.has_link and ticketed and not variant.is_donation
+        has_valid_ticket = variant.status is _CONFIRMED and not values["gone"] and not variant.transferred
+        values["has_wallet"] = (
+            self._sender.wallet and self.has_link and has_valid_ticket and not variant.is_donation
+        )
         return values
 
     def _values(self, variant: Variant, details: Details) -> dict[str, object]:
+        """Return the main template variables. Templates call the tickets `seats`."""
         spec = self._shown_spec
-        holds = spec.holds
-        held = variant.status is RegistrationStatus.HELD
+        hold_settings = spec.holds
+        is_held = variant.status is RegistrationStatus.HELD
         return self._day_values(variant) | {
             "title": clean(spec.title.best(self._locale)),
             "venue": clean(spec.venue.best(self._locale)) if spec.venue is not None else "",
@@ -317,11 +326,13 @@ class PreparedTemplate:
             "gone": self._are_tickets_void(variant),
             "status": str(variant.status),
             "ticketed": variant.status is _CONFIRMED,
-            "may_confirm": held and spec.payment is None and (holds is None or holds.registrant_may_confirm),
+            "may_confirm": is_held
+            and spec.payment is None
+            and (hold_settings is None or hold_settings.registrant_may_confirm),
             "priced": any(ticket_type.may_cost for ticket_type in spec.categories),
             "has_link": self.has_link,
             "has_seats": self.layout.seats,
-            "has_deadline": self.layout.deadline and held,
+            "has_deadline": self.layout.deadline and is_held,
             "has_card": spec.sells_passes,  # templates call a pass a "card"
             "has_invite": self.calendar_method is not None,
             "has_unsubscribe": bool(subscription_category(variant.kind)),
@@ -405,19 +416,19 @@ class PreparedTemplate:
             "beacon_given_up": variant.drawn_without_beacon,
         }
 
-    def _card_values(self, variant: Variant) -> dict[str, object]:
-        """Return the values of the event card, the box with time and venue in the built-in text.
+    def _event_box_values(self, variant: Variant) -> dict[str, object]:
+        """Return the values for the box with time and venue in the built-in text.
 
         They are empty for an invoice for several dates.
         """
         lists_days = self._shown_spec.days and (self.layout.tickets or self.layout.method == REQUEST)
         if lists_days:
-            card = days_card(self._shown_spec.with_days(self._recipient_days), self._locale, self._fmt)
+            event_box = days_card(self._shown_spec.with_days(self._recipient_days), self._locale, self._fmt)
         else:
             is_cancelled = self._event.status is EventStatus.CANCELLED
-            card = event_card(self._shown_spec, self._locale, self._fmt, is_cancelled=is_cancelled)
+            event_box = event_card(self._shown_spec, self._locale, self._fmt, is_cancelled=is_cancelled)
         fields = ("when", "venue", "venue_url", "month", "day", "months", "dates", "date_count", "weekday")
-        values = {name: "" if variant.is_multi_date_invoice else getattr(card, name) for name in fields}
+        values = {name: "" if variant.is_multi_date_invoice else getattr(event_box, name) for name in fields}
         values["calendar"] = self._calendar_note()
         offers_link = self.calendar_method is not None or variant.kind is NoticeKind.PAYMENT_RECORDED
         values["join_url"] = self._join_url if offers_link else ""
@@ -456,8 +467,13 @@ class PreparedTemplate:
         deadline = event_deadline(offer.until_ms, spec, self._fmt)
         key = "shared/full_refund_unused" if registration.checked_in() else "shared/full_refund"
         terms = mail_wording(self.language, key, {"deadline": deadline})
-        names_payer = balance.statement.others_minor and not balance.refunds_previous_holder
-        return f"{terms} {mail_wording(self.language, 'shared/refund_to_payer')}" if names_payer else terms
+        # Refunds go to whoever paid. `others_minor` is the amount that other people paid for the order.
+        mentions_other_payer = balance.statement.others_minor and not balance.refunds_previous_holder
+        return (
+            f"{terms} {mail_wording(self.language, 'shared/refund_to_payer')}"
+            if mentions_other_payer
+            else terms
+        )
 
     def _are_tickets_void(self, variant: Variant) -> bool:
         """Return whether the mail's tickets are no longer valid.
@@ -493,19 +509,20 @@ class PreparedTemplate:
         name = clean(personal.name) or personal.email
         pictures: list[str] = []
         amount = self._main_amount(personal.balance)
+        # Each blank gets two encoded values: one for the plain text part, and one for the HTML part.
         plain = {"registration": encoded_ascii(personal.registration)}
         html = dict(plain)
-        payment, tickets = Lines(), Lines()
+        payment_lines, ticket_lines = Lines(), Lines()
         if personal.missing_files:
             self._lines.add_upload_link(
-                tickets if self._is_custom else payment, personal.missing_files, personal.link
+                ticket_lines if self._is_custom else payment_lines, personal.missing_files, personal.link
             )
         if self.layout.seats and self._is_custom:
-            self._add_custom_text_lines(tickets, personal, pictures)
+            self._add_custom_text_lines(ticket_lines, personal, pictures)
         elif self.layout.seats:
-            self._add_built_in_text_lines(payment, tickets, personal, pictures)
-        plain["payment"], html["payment"] = payment.encoded()
-        plain["seats"], html["seats"] = tickets.encoded()
+            self._add_built_in_text_lines(payment_lines, ticket_lines, personal, pictures)
+        plain["payment"], html["payment"] = payment_lines.encoded()
+        plain["seats"], html["seats"] = ticket_lines.encoded()
         plain["amount"], html["amount"] = encode_plain_and_html(amount, amount.replace(NO_BREAK, " "))
         plain["name"], html["name"] = encode_plain_and_html(name, mime.isolate_right_to_left(name))
         plain["link"], html["link"] = encode_plain_and_html(personal.link)
@@ -625,6 +642,7 @@ class PreparedTemplate:
 
 
 def _layout(variant: Variant, custom: CustomText | None) -> Layout:
+    """Return which parts the mail shows: those of its kind, adjusted for messages and donations."""
     layout = variant.kind.spec.layout
     if (
         variant.kind is NoticeKind.MESSAGE
@@ -632,13 +650,13 @@ def _layout(variant: Variant, custom: CustomText | None) -> Layout:
         and "seats" not in custom.used_personal_variables
     ):
         layout = replace(layout, seats=False)  # also omits the QR code images
-    if variant.is_donation:
+    if variant.is_donation:  # a donation admits nobody, so it has no calendar file or QR code
         layout = replace(layout, method=None, codes=False, tickets=layout.tickets or layout.codes)
     return layout
 
 
 def _calendar_method(layout: Layout, status: RegistrationStatus, event: Event) -> str | None:
-    """Return the iTIP method of the mail's calendar file, or None if there is no file.
+    """Return whether the mail's calendar file adds (REQUEST) or removes (CANCEL) the event; None for no file.
 
     A pass gets no calendar entry, because only its visits have a time.
     """

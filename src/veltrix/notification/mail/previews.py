@@ -1,8 +1,10 @@
-"""Validates and previews the mail texts that organizers write, and encodes direct mails.
+"""Renders mails on demand, outside the mail queue.
 
-A `Draft` is either a custom text, which replaces the built-in text for one kind of notice, or a message,
-which an organizer sends to an event's attendees. A `Letter` is a direct mail: one that its caller has already
-rendered. The template variable `seats` holds the list of tickets.
+When an organizer edits a mail text, such as their own confirmation or a one-off message to attendees, the API
+passes it here as a `Draft`. The draft is validated, and previewed with a sample recipient.
+
+Some mails, such as the summary of a booking for several dates, are written by the caller as a `Letter`.
+`customized` applies the organizer's text to such a letter, and `letter` encodes it for sending.
 """
 
 from __future__ import annotations
@@ -85,7 +87,7 @@ class TemplatePreviews:
 
     @property
     def kinds(self) -> Sequence[str]:
-        """The kinds of notices that can have a custom text: all except organizers' messages."""
+        """The kinds of automatic mails whose built-in text an organizer can replace."""
         return TEMPLATED
 
     @property
@@ -177,9 +179,10 @@ class TemplatePreviews:
         name: str,
         link: str,
     ) -> tuple[str, str] | None:
-        """Render a pinned message for the contact, or for the holder of the ticket with the number `seat`.
+        """Return the subject and HTML of a message that is shown on an order page, or None if rendering
+        fails.
 
-        It has the same variables as the mail.
+        `seat` is the number of the reader's ticket, or None if the reader placed the order.
         """
         locale = locale_of(event, draft.locale)
         join_url = join_url_for(event, registration, seat)
@@ -206,7 +209,10 @@ class TemplatePreviews:
         identity: str,
         branding: Branding = NO_BRANDING,
     ) -> bytes:
-        """Encode a mail with sample data, addressed to `recipient`. `identity` serves as its notice id."""
+        """Encode a mail with sample data.
+
+        `identity` is the mail's id. An empty draft gets the built-in text.
+        """
         address = mailable_email(recipient)
         if address is None:
             raise ValueError("invalid e-mail address")
@@ -256,27 +262,29 @@ class TemplatePreviews:
     def customized(
         self, seats: Letter, notice: ReplacedNotice, templates: Sequence[NoticeTemplate]
     ) -> Letter | None:
-        """Render a direct mail with the organizer's custom text for the notice that it replaces.
+        """Render the mail about a booking of several dates with the organizer's custom text.
 
-        The letter `seats` holds the ticket list. Return None if there is no custom text, or if it fails for
-        this event.
+        Such a booking gets one mail instead of one per date. `notice` describes the mail that the first date
+        would have got, and selects the text. `seats` is a letter that lists the booked dates, and its body
+        fills the variable `{{ seats }}`. Return None if there is no custom text, or if it fails for this
+        event.
         """
-        event, order = notice.event, notice.registration
+        event, registration = notice.event, notice.registration
         custom = CustomTextCache().best(templates, notice.kind, notice.locale, event.spec.title.default)
         if custom is None:
             return None
-        method = order.payment.method if order.payment else None
+        method = registration.payment.method if registration.payment else None
         details = Details(
             by_transfer=method is PaymentMethod.TRANSFER, by_online=method is PaymentMethod.ONLINE
         )
         locale = locale_of(event, notice.locale)
-        join_url = join_url_for(event, order)
+        join_url = join_url_for(event, registration)
         variant = Variant(
             notice.kind,
             status_of(notice.kind),
             is_attendee=False,
             locale=locale,
-            today_ms=order.changed_ms,
+            today_ms=registration.changed_ms,
             details=details,
             join_url=join_url,
         )
@@ -285,21 +293,23 @@ class TemplatePreviews:
         except TemplateFault:
             return None
         subject, text, html = custom.with_blanks(template.values)
-        plain = dict.fromkeys(TEMPLATE_VOCABULARY.personal, "")
-        plain |= {"name": clean(seats.name), "link": notice.link, "registration": order.id}
-        if order.pay_by_ms:
-            plain["deadline"] = format_instant(order.pay_by_ms, event.spec.time_zone, template.language)
-        escaped = {name: escape(value) for name, value in plain.items()}
+        plain_values = dict.fromkeys(TEMPLATE_VOCABULARY.personal, "")
+        plain_values |= {"name": clean(seats.name), "link": notice.link, "registration": registration.id}
+        if registration.pay_by_ms:
+            plain_values["deadline"] = format_instant(
+                registration.pay_by_ms, event.spec.time_zone, template.language
+            )
+        html_values = {name: escape(value) for name, value in plain_values.items()}
         return replace(
             seats,
             subject=subject,
-            text=fill_blanks(text, plain | {"seats": seats.text}),
-            html=fill_blanks(html, escaped | {"seats": seats.html}),
+            text=fill_blanks(text, plain_values | {"seats": seats.text}),
+            html=fill_blanks(html, html_values | {"seats": seats.html}),
             language=custom.draft.locale,
         )
 
     def letter(self, letter: Letter, recipient: str, identity: str, created_ms: int) -> bytes:
-        """Encode a rendered direct mail as a MIME message."""
+        """Encode a letter as a MIME message. `identity` is the mail's id."""
         address = mailable_email(recipient)
         if address is None:
             raise ValueError("invalid e-mail address")
@@ -345,7 +355,13 @@ class TemplatePreviews:
 
 def _event_or_sample(event: Event | None) -> Event:
     return event or Event(
-        _SAMPLE_EVENT_ID, "", _sample_event(), "", _SAMPLE_TIME_MS, _SAMPLE_TIME_MS, EventStatus.OPEN
+        _SAMPLE_EVENT_ID,
+        organizer="",
+        spec=_sample_event(),
+        hash_key="",
+        created_ms=_SAMPLE_TIME_MS,
+        changed_ms=_SAMPLE_TIME_MS,
+        status=EventStatus.OPEN,
     )
 
 

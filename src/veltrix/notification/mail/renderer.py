@@ -1,12 +1,13 @@
-"""Renders the mail for a notice: chooses a template variant and fills in the recipient's values.
+"""Renders the mail for a notice, which is one queued mail to one recipient.
 
-A notice is one planned message to one recipient, usually caused by a fact (a recorded change to an event or
-registration). A `Variant` holds everything that affects the wording, so a template is prepared once per
-variant and reused for many recipients.
+Suppose Ada registers herself and Ben. The confirmation is recorded as a fact, which causes two notices. Ada
+is the registration's contact, and sees both tickets and the prices. Ben is an attendee, and sees only his own
+ticket. Such differences in wording make up a `Variant`. A template is prepared once per variant, and then
+filled with each recipient's `PersonalValues`.
 
-Stored names: `registration.seats` holds tickets and add-ons, `fact.seat` is a ticket number, `spot` a
-reserved seat, and `box` a person's encrypted data. `is_attendee` means that the recipient holds a ticket in
-somebody else's registration.
+`registration.seats` holds the tickets and their add-ons, and `fact.seat` is the number of the one that
+changed. A `box` is a person's encrypted data, and `data.payload` is the recipient's box. So `ticket.box is
+data.payload` means that the ticket is in the recipient's name.
 """
 
 from __future__ import annotations
@@ -142,8 +143,8 @@ class Renderer:
         if recipient is None:
             raise UnrenderableMail("invalid e-mail address")
         is_attendee = data.is_for_attendee
-        event, asks_for_code = data.event, _asks_to_confirm_order(data)  # true for a provisional order
-        kind = NoticeKind.HELD if asks_for_code else NoticeKind(notice.kind)
+        event, asks_to_confirm = data.event, _asks_to_confirm_order(data)
+        kind = NoticeKind.HELD if asks_to_confirm else NoticeKind(notice.kind)
         variant = _variant(data, kind, self._locale(event, person.locale), files, is_attendee=is_attendee)
         custom = self._custom_text(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
         shows_tickets = not variant.is_multi_date_invoice and not variant.transferred
@@ -151,7 +152,7 @@ class Renderer:
         admission_count = sum(ticket.admits for ticket in registration.tickets())
         lines = self._ticket_lines(tickets, data, kind)
         shows_money = kind.spec.layout.seats and not (  # `seats`: this kind of mail can list tickets
-            is_attendee or variant.is_multi_date_invoice or asks_for_code
+            is_attendee or variant.is_multi_date_invoice or asks_to_confirm
         )
         balance = _balance(data, kind) if shows_money else None
         variant = variant._replace(
@@ -199,14 +200,14 @@ class Renderer:
             return None  # a custom text would not explain this case
         if variant.status is RegistrationStatus.ENTERED and not variant.kind.spec.for_entrants:
             return None
-        default = event.spec.title.default
+        event_language = event.spec.title.default
         kind = variant.kind
         if kind is not NoticeKind.MESSAGE:
-            custom = self.custom_texts.find(event.organizer, kind, locale, default)
+            custom = self.custom_texts.find(event.organizer, kind, locale, event_language)
             has_note = any(change.note for change in variant.changes(event))
             # Use the built-in text if the custom text would omit the organizer's note on a change.
             return None if has_note and custom and "change_note" not in custom.draft.text else custom
-        custom = self.messages.find(notice, locale, default)
+        custom = self.messages.find(notice, locale, event_language)
         if custom is None:
             raise UnrenderableMail("the message cannot be read")
         return custom
@@ -223,7 +224,10 @@ class Renderer:
         return url_prefix + self._recipient_link(data, ticket) if template.has_link else ""
 
     def _recipient_link(self, data: NoticeData, ticket: Ticket | None = None) -> str:
-        """Return the signed link token for the recipient: an attendee, the contact or a previous holder."""
+        """Return the signed link token for the recipient: an attendee, the contact or a previous holder.
+
+        `holder` is a counter that rises with each ticket transfer, which invalidates older links.
+        """
         registration = data.registration
         if ticket is not None:
             return self.signer.ticket_link(registration.id, ticket.number, ticket.holder)
@@ -303,36 +307,41 @@ class Renderer:
     ) -> TicketLine:
         """Return a ticket's line as the recipient may see it, without another holder's code and name."""
         registration = data.registration
+        # The contact sees a ticket if it is their own, or if they registered its current holder.
         is_visible = is_attendee or ticket.box is None or is_named_by_contact(ticket)
-        mark = ""
+        status_label = ""
         if not ticket.active:
-            mark = "cancelled" if ticket.passed_on is UNSET else "given_away"
+            status_label = "cancelled" if ticket.passed_on is UNSET else "given_away"
         elif not is_visible:
-            mark = "given_away"
-        elif kind is NoticeKind.MOVED and _has_moved(ticket, data.fact):
-            mark = "changed"
+            status_label = "given_away"
+        elif kind is NoticeKind.MOVED and _is_changed_by(ticket, data.fact):
+            status_label = "changed"
         elif registration.is_test_mode:
-            mark = "practice"
+            status_label = "practice"
         elif ticket.wished_spot and kind in (NoticeKind.HELD, NoticeKind.CONFIRMED):
-            mark = "other_spot"
+            status_label = "other_spot"
         code = ""
         if is_visible and ticket.active and ticket.admits and _are_tickets_valid(data, kind):
             code = self.signer.ticket(registration.event, ticket.number, ticket.holder)
         return TicketLine(
             ticket.number,
-            registration.place_of(ticket.number),
-            ticket.kind,
-            ticket.price_minor,
-            ticket.currency,
-            mark,
-            "" if is_attendee or not is_visible else _attendee_name(data, index, ticket),
-            code,
-            0 if ticket.code is UNSET else _undiscounted_price_minor(ticket, data.event.spec),
+            position=registration.place_of(ticket.number),
+            ticket_kind=ticket.kind,
+            price_minor=ticket.price_minor,
+            currency=ticket.currency,
+            status_label=status_label,
+            attendee="" if is_attendee or not is_visible else _attendee_name(data, index, ticket),
+            code=code,
+            # `ticket.code` is a discount code, unlike the QR code above.
+            undiscounted_minor=0
+            if ticket.code is UNSET
+            else _undiscounted_price_minor(ticket, data.event.spec),
             seat=registration.seat_of(ticket) if is_visible else None,
         )
 
     def _calendar_entry(self, data: NoticeData, ticket: Ticket | None, recipient: str) -> Entry:
-        # Adding the skipped ticket numbers keeps the sequence rising after a restore; see `calendar.py`.
+        # Calendars need a rising sequence. A restore from backup reuses fact numbers (`seq`), but skips
+        # ticket numbers, so the sum keeps rising.
         uid = data.registration.id
         sequence = data.seq + data.skipped_ticket_numbers
         if ticket is not None:
@@ -368,7 +377,9 @@ def _missing_files(
 
 
 def _asks_to_confirm_order(data: NoticeData) -> bool:
-    """Return whether to ask the contact to confirm a provisional order instead of sending the usual text."""
+    """Return whether the mail asks the contact to confirm the order with a code, instead of its usual
+    text.
+    """
     is_for_contact = data.payload is data.registration.box
     return needs_mail_code(data.registration) and spec_of(data.notice.kind).asks_for_code and is_for_contact
 
@@ -384,7 +395,7 @@ def _variant(
     )
     if kind is NoticeKind.INVOICE:
         variant = variant._replace(is_multi_date_invoice=_covers_other_occurrences(registration, files))
-    if data.previous_holder is not None:
+    if data.previous_holder is not None:  # the recipient has transferred the tickets to somebody else
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
     if join_url := join_url_for(data.event, registration):
@@ -454,8 +465,7 @@ def _with_day(variant: Variant, data: NoticeData) -> Variant:
 def _schedule(data: NoticeData, day: str, ticket_numbers: Sequence[int]) -> list[ScheduleEntry]:
     """Return the days and time slots of the tickets with the given numbers, including cancelled tickets.
 
-    A non-empty `day` limits the result to that day. The list is empty if the event has neither days nor
-    slots.
+    A non-empty `day` limits the result to that day.
     """
     spec = data.event.spec
     if not (spec.days or (spec.programme and spec.slot_rows)):
@@ -466,6 +476,7 @@ def _schedule(data: NoticeData, day: str, ticket_numbers: Sequence[int]) -> list
 
 
 def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[ScheduleEntry]) -> Variant:
+    """Add the recipient's own days and time slots, and the changes to them, to the variant."""
     spec = as_scheduled(data.event.spec, schedule)
     span = slots_span(schedule)
     event_after_move = data.fact.event_after if variant.kind in _MOVE_NOTICES else None
@@ -497,6 +508,7 @@ def _has_lost_last_slot(data: NoticeData) -> bool:
 
 
 def _with_moved_slots(variant: Variant, data: NoticeData, lines: Sequence[TicketLine]) -> Variant:
+    """Add the recipient's rescheduled time slots, and the slots that they now overlap, to the variant."""
     if variant.kind is not NoticeKind.SLOT_MOVED:
         return variant
     ticket_numbers = {line.number for line in lines}
@@ -532,10 +544,10 @@ def _changed_slot(data: NoticeData, kind: NoticeKind) -> list[ScheduleEntry]:
 
 def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
     """Return whether the organizer added the registration, and the amount due can be paid online."""
-    terms = data.event.spec.payment
+    payment_terms = data.event.spec.payment
     tickets = data.registration.seats
     is_due = balance.statement.due_minor > 0 and tickets[0].arranged is not UNSET
-    return is_due and terms is not None and terms.online is not None
+    return is_due and payment_terms is not None and payment_terms.online is not None
 
 
 def _covers_other_occurrences(registration: Registration, files: Sequence[Attachment]) -> bool:
@@ -558,7 +570,10 @@ def _is_pass_visit_returned(data: NoticeData, kind: NoticeKind) -> bool:
     )
 
 
-def _has_moved(ticket: Ticket, fact: Fact) -> bool:
+def _is_changed_by(ticket: Ticket, fact: Fact) -> bool:
+    """Return whether the fact changed the ticket's reserved seat (`spot`), the ticket, or its group
+    ticket.
+    """
     if fact.reason == SEATS_CHANGED and fact.previous is not None:
         return fact.previous.reserved_seats().get(ticket.number, UNSET) != ticket.spot
     return fact.seat in (ticket.number, ticket.part_of)
@@ -567,6 +582,7 @@ def _has_moved(ticket: Ticket, fact: Fact) -> bool:
 def _moved_from(fact: Fact) -> str:
     """Return an occurrence's previous start time if this fact moved it, otherwise an empty string."""
     series = None if fact.event_after is None else fact.event_after.spec.series
+    # The reason of an event change lists the names of the changed fields.
     moved = series is not None and "starts_local" in (fact.reason or "").split(",")
     return series.moved_from or "" if series is not None and moved else ""
 
@@ -630,27 +646,34 @@ def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[Add
             continue
         if addon is UNSET or addon.ticket != ticket_number or item.is_of_former_holder:
             continue
-        mark = ""
+        status_label = ""
         is_subject_of_fact = item.number == data.fact.seat
         if item.active:
             if registration.status in SEATED and addon.status is not AddOnStatus.GIVEN:
-                mark = addon.status.value
+                status_label = addon.status.value
             elif is_subject_of_fact and kind is NoticeKind.MOVED:
-                mark = "changed"
+                status_label = "changed"
         elif is_subject_of_fact and kind is NoticeKind.SEAT_CANCELLED:
-            mark = "cancelled"
+            status_label = "cancelled"
         elif addon.status is AddOnStatus.EXPIRED and (
             kind is NoticeKind.ADDON_EXPIRED or data.fact.reason == LATE_PAYMENT
         ):
-            mark = "unpaid"
+            status_label = "unpaid"
+        # A sold-out add-on is mentioned only when the registration is new, approved or drawn.
         elif addon.status is AddOnStatus.FULL and (
             registration.version == 1 or data.fact.reason in (APPROVED, DRAWN)
         ):
-            mark = "full"
+            status_label = "full"
         else:
             continue
         lines.append(
-            AddOnLine(item.kind, item.price_minor, item.currency, mark, _undiscounted_price_minor(item, spec))
+            AddOnLine(
+                item.kind,
+                item.price_minor,
+                item.currency,
+                status_label,
+                _undiscounted_price_minor(item, spec),
+            )
         )
     return tuple(lines)
 
@@ -659,13 +682,13 @@ def _undiscounted_price_minor(ticket: Ticket, spec: EventSpec) -> int:
     """Return a ticket's price before its discount code, or 0 if there was no discount."""
     if ticket.code is UNSET:
         return 0
-    code = find_code(spec, ticket.code)
+    discount_code = find_code(spec, ticket.code)
     ticket_type = spec.ticket_type(ticket.category)
-    if code is None or code.discount is None or ticket_type is None:
+    if discount_code is None or discount_code.discount is None or ticket_type is None:
         return 0
     full_minor = ticket_type.price_minor
     # The organizer may have changed code or price since.
-    return full_minor if code.discount.applied(full_minor) == ticket.price_minor < full_minor else 0
+    return full_minor if discount_code.discount.applied(full_minor) == ticket.price_minor < full_minor else 0
 
 
 def _has_addon_status(ticket: Ticket, status: AddOnStatus) -> bool:
@@ -673,6 +696,7 @@ def _has_addon_status(ticket: Ticket, status: AddOnStatus) -> bool:
 
 
 def _shown_tickets(data: NoticeData) -> list[tuple[int, Ticket]]:
+    """Return the tickets that the mail lists, without add-ons, each with its index in the registration."""
     return [
         (index, ticket)
         for index, ticket in enumerate(data.registration.seats)
@@ -681,6 +705,7 @@ def _shown_tickets(data: NoticeData) -> list[tuple[int, Ticket]]:
 
 
 def _is_shown(ticket: Ticket, data: NoticeData, *, is_attendee: bool) -> bool:
+    """Attendees see their own tickets. The contact sees active ones, and those that the fact has ended."""
     if is_attendee:
         if ticket.box is None:
             return False
@@ -701,18 +726,18 @@ def _are_tickets_valid(data: NoticeData, kind: NoticeKind) -> bool:
 
 def _balance(data: NoticeData, kind: NoticeKind) -> Balance | None:
     """Return the recipient's balance, including the amount that this kind of mail highlights."""
-    buyer = data.previous_holder
-    balance = balance_of(data.registration, data.event, data.notice.created_ms, buyer)
+    previous_holder = data.previous_holder
+    balance = balance_of(data.registration, data.event, data.notice.created_ms, previous_holder)
     if balance is None:
         return None
     refunds = balance.statement.sent_refunds
     balance = balance._replace(
         this_refund_minor=refunds[-1].amount_minor if kind is NoticeKind.REFUNDED and refunds else 0,
-        is_part_of_booking=buyer is None and data.person.booked_with_others(data.registration),
+        is_part_of_booking=previous_holder is None and data.person.booked_with_others(data.registration),
         hides_refunds=data.fact.kind in (FactKind.EVENT_DAY_CANCELLED, FactKind.EVENT_DAY_MOVED),
     )
-    label, minor = balance.main_amount(kind)
-    return balance._replace(main_label=label, main_minor=minor)
+    label, amount_minor = balance.main_amount(kind)
+    return balance._replace(main_label=label, main_minor=amount_minor)
 
 
 def _attendee_name(data: NoticeData, index: int, ticket: Ticket) -> str:
