@@ -1,11 +1,13 @@
 """The table of differences between versions of the business rules.
 
-Replaying the command log must reproduce the original decisions, so every change of behaviour belongs to a
-rules version, which each log partition adopts separately. Version 11 (the base version) and later ones
-share the same code.
+All state is derived from a log of commands, and replaying the log must reproduce the original decisions. So
+every change of behaviour belongs to a rules version, which each partition of the log adopts separately.
+Version 11 (the base version) and later ones share the same code, and differ only as listed here.
 
-Commands and fields are hidden from versions that predate them, and rules check for a changed behaviour with
-`Context.has(Fix.…)`. Other code compares a partition's version only with a member of `Since` or `Fix`.
+For example, version 13 added the field `Cancel.returned`. For a partition at version 12, `as_read_by` removes
+that field, so the command is decided as the older release decided it. Where behaviour changed without a new
+field, the rule asks `Context.has(Fix.…)`. Other code compares a version only with a member of `Since` or
+`Fix`.
 """
 
 from __future__ import annotations
@@ -60,11 +62,11 @@ class Since:
     GUEST_ENCRYPTION: Final = 4  # each guest's data has its own key
     TRANSFER_SPLITS_ORDER: Final = 4  # a transferred ticket becomes a separate registration
     WAITLIST_BY_POOL: Final = 4  # people wait only for the pools that lack seats
-    TRANSFER_SPLITS_HOLD: Final = 6
-    TICKET_CLAIMS: Final = 7
-    GUEST_ADDRESSES: Final = 8
+    TRANSFER_SPLITS_HOLD: Final = 6  # a ticket that awaits payment is split off by a transfer too
+    TICKET_CLAIMS: Final = 7  # an attendee can enter their own data through a ticket's link
+    GUEST_ADDRESSES: Final = 8  # a guest's e-mail address can be corrected
     BOOKING_INVOICES: Final = 9  # the decider no longer corrects an invoice for several occurrences
-    REBOOKING: Final = 10
+    REBOOKING: Final = 10  # a registration can move to another date
     JOURNAL: Final = 11  # the accounting journal
     INVITATIONS: Final = 11
     RESTORE_PRECAUTIONS: Final = 11  # a restore begins new ranges of invoice and ticket numbers
@@ -73,13 +75,13 @@ class Since:
     RECORD_WEBHOOKS: Final = 11
     EXTENDED_RECURRENCE: Final = 11
     BOX_OFFICE: Final = 12  # a payment names its device, and may come from a card terminal
-    DISPUTES: Final = 12
+    DISPUTES: Final = 12  # chargebacks
     GUEST_LIST_IMPORTS: Final = 12  # imports map statuses and deduct partial payments
     ERASURE_WITHDRAWS_APPLICATIONS: Final = 12
     MESSAGE_PINS_AND_DATES: Final = 12
     TASK_WEBHOOKS: Final = 12
-    SLOT_FILTER: Final = 13
-    TABLES: Final = 13
+    SLOT_FILTER: Final = 13  # messages and bulk actions can select people by time slot
+    TABLES: Final = 13  # seating plans can have tables
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
@@ -170,20 +172,22 @@ class Fix(Enum):
 def as_read_by(version: int, command: Command) -> Command:
     """Return the command without the fields that were introduced after this rules version."""
     has_new_field = any(getattr(command, name) is not UNSET for name in NEW_FIELDS.get(type(command), ()))
+    # These two commands contain an event's settings, in which newer fields may be nested.
     if has_new_field or isinstance(command, CreateEvent | ChangeEvent):
         command = _without_newer_fields(version, command)
     return command
 
 
 def _without_newer_fields(version: int, value: Any) -> Any:
+    """Rebuild the value recursively, so that the fields which this version lacks get their defaults."""
     if isinstance(value, tuple):
         return tuple(_without_newer_fields(version, item) for item in value)
     if not is_dataclass(type(value)):
         return value
     first_versions = NEW_FIELDS.get(type(value), {})
-    known = {
+    known_fields = {
         field.name: _without_newer_fields(version, getattr(value, field.name))
         for field in fields(value)
         if first_versions.get(field.name, 0) <= version
     }
-    return type(value)(**known)
+    return type(value)(**known_fields)

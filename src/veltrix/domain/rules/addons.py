@@ -1,8 +1,12 @@
 """Rules for add-ons, such as a workshop or a dinner: which a ticket can have, and whether they get a seat.
 
-Add-ons are stored as `Ticket` objects in `Registration.seats`, with their ticket type in `category`. A
-`kind` combines a ticket type and a time slot, and a `need` is the number of seats required from each capacity
-pool. Lookup helpers return a `StepResult` when the command must be refused.
+Unlike tickets, add-ons are decided one by one. If Ada orders two tickets with a workshop each, and the
+workshop has one seat left, the first add-on is `GIVEN`. The second is `WAITING` if the waitlist has room, and
+otherwise `FULL`. Ada gets both tickets in either case.
+
+An add-on is stored beside its ticket in `Registration.seats`, as a `Ticket` whose `addon` field holds the
+status and the ticket's number. Its `category` is the key of its ticket type, and its `kind` adds the time
+slot, if any. `free_seats` counts the seats left in each capacity pool.
 """
 
 from __future__ import annotations
@@ -43,7 +47,12 @@ from veltrix.domain.waitlist_promotion import could_ever_fit, has_room, must_que
 
 
 def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
-    """Add an add-on to an existing ticket. It gets a seat or joins the waitlist."""
+    """Add an add-on to the ticket with the number `body.seat`.
+
+    The add-on gets a seat or joins the waitlist.
+
+    The lookups return a `StepResult` instead of their value if the command must be refused.
+    """
     if context.by_registrant and (refusal := closed_refusal(context)):
         return refusal
     registration = find_active_registration(context, body.registration)
@@ -56,53 +65,56 @@ def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
     if ticket is None or ticket.addon is not UNSET:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
     event = context.event_state
-    code = ticket_code(context, registration, ticket)
-    if refusal := ticket_type_refusal(context, body.category, code):
+    access_code = ticket_code(context, registration, ticket)
+    if refusal := ticket_type_refusal(context, body.category, access_code):
         return refusal
     slot = chosen_slot(context, body.category, body.slot)
     if isinstance(slot, StepResult):
         return slot
     kind = ticket_kind_key(body.category, slot)
-    other_addons = [ticket.kind for ticket in active_addons(registration, ticket.number)]
-    if conflict := addon_conflict(context, ticket.category, other_addons, kind):
+    other_kinds = [other.kind for other in active_addons(registration, ticket.number)]
+    if conflict := addon_conflict(context, ticket.category, other_kinds, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
     free_seats = None if registration.status is RegistrationStatus.WAITLISTED else event.free_seats()
     status = _addon_status(context, event.need_of((kind,)), free_seats)
     if status is AddOnStatus.FULL:
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
-    addon = _new_addon(context, registration, ticket, body.category, code)
+    addon = _new_addon(context, registration, ticket, body.category, access_code)
     addon.addon, addon.slot = AddOn(ticket.number, context.arrival, status), slot or UNSET
     if has_lapsed(context, registration, addon, context.channel):
         return refused(Refusal.CATEGORY_NOT_ON_SALE, "the ticket's days are over or cancelled")
+    # If the add-on must be paid first, its seat is only held until a deadline.
     if status is AddOnStatus.GIVEN and registration.status in SEATED:
         addon = seated_addon(event, registration, addon, addon.price_minor, context.now_ms)
     after = next_version(context, registration)
-    after.set_tickets((*(ticket for ticket in registration.seats if ticket.number != addon.number), addon))
+    after.set_tickets((*(item for item in registration.seats if item.number != addon.number), addon))
     return accepted(context.fact(FactKind.ADDON_CHOSEN, after, seat=addon.number))
 
 
 def _new_addon(
-    context: Context, registration: Registration, ticket: Ticket, key: str, code: AccessCode | None
+    context: Context, registration: Registration, ticket: Ticket, type_key: str, code: AccessCode | None
 ) -> Ticket:
     """Create an add-on.
 
     If the ticket had the same add-on before, its number is reused unless it bears a cancellation fee, so that
     a registration cannot grow without bound.
     """
-    ticket_type = context.event.spec.ticket_type(key)
+    ticket_type = context.event.spec.ticket_type(type_key)
     assert ticket_type is not None, "an unknown ticket type is refused"
-    reusable = (
+    reusable_numbers = (
         item.number
         for item in registration.seats
-        if is_addon_to(item, ticket.number) and item.category == key and not (item.active or item.fee_minor)
+        if is_addon_to(item, ticket.number)
+        and item.category == type_key
+        and not (item.active or item.fee_minor)
     )
     addon = Ticket(
-        next(reusable, context.event_state.next_seat),
-        key,
+        next(reusable_numbers, context.event_state.next_seat),
+        type_key,
         price_with(code, ticket_type),
         ticket_type.currency,
     )
-    if code is not None and code.applies_to((key,)):
+    if code is not None and code.applies_to((type_key,)):
         addon.code = code.hash
     return addon
 
@@ -145,14 +157,16 @@ def _decide_addon(
     context: Context, addon: Ticket, ticket_number: int, free_seats: dict[str, int] | None
 ) -> None:
     """Set the status of `addon` in place and, if it gets a seat, deduct the seat from `free_seats`."""
-    need = context.event_state.need_of((addon.kind,))
-    status = _addon_status(context, need, free_seats)
+    needed_seats = context.event_state.need_of((addon.kind,))
+    status = _addon_status(context, needed_seats, free_seats)
     if status is AddOnStatus.GIVEN and free_seats is not None:
-        take_seats(free_seats, need)
+        take_seats(free_seats, needed_seats)
     addon.active, addon.addon = status is not AddOnStatus.FULL, AddOn(ticket_number, context.arrival, status)
 
 
-def _addon_status(context: Context, need: PoolDemand, free_seats: dict[str, int] | None) -> AddOnStatus:
+def _addon_status(
+    context: Context, needed_seats: PoolDemand, free_seats: dict[str, int] | None
+) -> AddOnStatus:
     """Return whether an add-on gets a seat, is waitlisted or is full.
 
     `free_seats` is None if its ticket has no seat.
@@ -160,12 +174,16 @@ def _addon_status(context: Context, need: PoolDemand, free_seats: dict[str, int]
     Each kind of add-on has its own waitlist, with the same size limit as the event's waitlist.
     """
     event = context.event_state
-    if free_seats is not None and has_room(free_seats, need) and not must_queue(event, need, free_seats):
+    if (
+        free_seats is not None
+        and has_room(free_seats, needed_seats)
+        and not must_queue(event, needed_seats, free_seats)
+    ):
         return AddOnStatus.GIVEN
     waitlist = event.event.spec.waitlist
-    if waitlist is None or not could_ever_fit(event, need):
+    if waitlist is None or not could_ever_fit(event, needed_seats):
         return AddOnStatus.FULL
-    return AddOnStatus.WAITING if event.waiting.addons_for(need) < waitlist.size else AddOnStatus.FULL
+    return AddOnStatus.WAITING if event.waiting.addons_for(needed_seats) < waitlist.size else AddOnStatus.FULL
 
 
 def combination_refusal(context: Context, body: Register) -> StepResult | None:
@@ -177,37 +195,39 @@ def combination_refusal(context: Context, body: Register) -> StepResult | None:
         if not _is_ticket(context, key):
             return refused(Refusal.ADDON_NOT_ALLOWED, f"{key!r} is an add-on; choose it with a ticket")
     addons_by_ticket: dict[int, list[str]] = {}
+    # The command lists the slots of the add-ons after those of the tickets, hence the starting index.
     for index, addon in enumerate(body.addons or (), len(body.categories)):
         kind = ticket_kind_key(addon.category, ordered_slot(body, index))
         if not 0 <= addon.seat < len(body.categories):
             return refused(Refusal.ADDON_NOT_ALLOWED, f"there is no ticket {addon.seat} for an add-on")
-        other_addons = addons_by_ticket.setdefault(addon.seat, [])
-        if conflict := addon_conflict(context, body.categories[addon.seat], other_addons, kind):
+        other_kinds = addons_by_ticket.setdefault(addon.seat, [])
+        if conflict := addon_conflict(context, body.categories[addon.seat], other_kinds, kind):
             return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
-        other_addons.append(kind)
+        other_kinds.append(kind)
     return None
 
 
 def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str], kind: str) -> str | None:
     """Return why a ticket with the add-ons `other_kinds` cannot also have the add-on `kind`, or None."""
-    spec, (key, slot_key) = context.event.spec, split_ticket_kind_key(kind)
+    spec, (type_key, slot_key) = context.event.spec, split_ticket_kind_key(kind)
     types_and_slots = [split_ticket_kind_key(other) for other in other_kinds]
-    other_addons = [other for other, _ in types_and_slots]
+    other_type_keys = [other for other, _ in types_and_slots]
     other_slots = [slot for _, slot in types_and_slots if slot]
-    ticket_type = spec.ticket_type(key)
+    ticket_type = spec.ticket_type(type_key)
     if ticket_type is None or not ticket_type.adds_to(ticket_key) or spec.is_donation(ticket_key):
-        return f"{key!r} is not an add-on to {ticket_key!r}"
+        return f"{type_key!r} is not an add-on to {ticket_key!r}"
+    # Add-ons with a time slot have their own limits: a ticket may have the same type at several times.
     if slot := find_slot(spec, slot_key):
         if conflict := slot_conflict(spec, ticket_key, other_slots, slot):
             return conflict
-    elif key in other_addons:
-        return f"the ticket has add-on {key!r} already"
-    elif len(other_addons) - len(other_slots) >= limits.ADDONS_PER_TICKET_MAX:
+    elif type_key in other_type_keys:
+        return f"the ticket has add-on {type_key!r} already"
+    elif len(other_type_keys) - len(other_slots) >= limits.ADDONS_PER_TICKET_MAX:
         return f"a ticket can have {limits.ADDONS_PER_TICKET_MAX} add-ons"
-    for other_key in other_addons:
+    for other_key in other_type_keys:
         other = spec.ticket_type(other_key)
         if ticket_type.group is not None and other is not None and other.group == ticket_type.group:
-            return f"{key!r} and {other_key!r} cannot be chosen together"
+            return f"{type_key!r} and {other_key!r} cannot be chosen together"
     return None
 
 
@@ -215,25 +235,31 @@ def move_conflict(
     context: Context, registration: Registration, ticket: Ticket, item: Ticket, kind: str
 ) -> str | None:
     """Return why `item`, which is `ticket` or one of its add-ons, cannot change to this kind, or None."""
-    spec, (key, _) = context.event.spec, split_ticket_kind_key(kind)
+    spec, (type_key, _) = context.event.spec, split_ticket_kind_key(kind)
     addons = active_addons(registration, ticket.number)
     if item.addon is not UNSET:
-        other_addons = [addon.kind for addon in addons if addon is not item]
-        return addon_conflict(context, ticket.category, other_addons, kind)
-    if not _is_ticket(context, key):
-        return f"{key!r} is an add-on, and the seat is a ticket"
+        other_kinds = [addon.kind for addon in addons if addon is not item]
+        return addon_conflict(context, ticket.category, other_kinds, kind)
+    if not _is_ticket(context, type_key):
+        return f"{type_key!r} is an add-on, and the seat is a ticket"
     if (
         len(
-            {ticket_type.admits for ticket_type in map(spec.ticket_type, (key, item.category)) if ticket_type}
+            {
+                ticket_type.admits
+                for ticket_type in map(spec.ticket_type, (type_key, item.category))
+                if ticket_type
+            }
         )
         > 1
     ):
-        return f"{key!r} is for another number of people than the ticket"
+        return f"{type_key!r} is for another number of people than the ticket"
     for addon in addons:
         ticket_type = spec.ticket_type(addon.category)
         slot = find_slot(spec, addon.slot)
-        if (ticket_type and not ticket_type.adds_to(key)) or (slot and not is_on_days_of(spec, key, slot)):
-            return f"the ticket has add-on {addon.category!r}, which does not go with {key!r}"
+        if (ticket_type and not ticket_type.adds_to(type_key)) or (
+            slot and not is_on_days_of(spec, type_key, slot)
+        ):
+            return f"the ticket has add-on {addon.category!r}, which does not go with {type_key!r}"
     return None
 
 

@@ -1,9 +1,11 @@
 """Checks whether a person may register or choose a ticket type, before free seats are considered.
 
-Each `…_refusal` function returns the first reason to refuse the command, or None. `context.enforces` says
-whether a restriction applies to the command's sales channel (`policies.py`), and `context.has` whether the
-active rules version includes a change. `categories` are ticket type keys. `EventState.locked` holds the types
-that need an access code, where "" stands for the whole event.
+The rules for new and changed registrations chain these checks. Each `…_refusal` function returns the first
+reason to refuse the command (`body`), or None. `body.categories` has one ticket type key per ticket.
+
+Restrictions depend on who sells. For example, the registration window stops a buyer at the checkout, but not
+an organizer who adds a guest; `context.enforces` makes that distinction. Logged commands must replay with the
+same result, so later corrections apply only if `context.has` them.
 """
 
 from __future__ import annotations
@@ -46,7 +48,7 @@ def closed_refusal(context: Context) -> StepResult | None:
 
 
 def code_refusal(context: Context, body: Register) -> StepResult | None:
-    """Refuse if the access code is invalid or missing."""
+    """Refuse if the access code is invalid or missing. `locked` holds the ticket types that need a code."""
     spec = context.event.spec
     if not (spec.access_codes or spec.code_batches or context.event_state.locked):
         return None
@@ -78,12 +80,17 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | 
     A ticket with its add-ons is one use.
     """
     event = context.event_state
-    locked = event.locked if context.enforces(Policy.ACCESS_CODE) else frozenset()
-    if body.access_code is None and not locked:
+    locked_types = event.locked if context.enforces(Policy.ACCESS_CODE) else frozenset()
+    if body.access_code is None and not locked_types:
         return None
-    # Each element is the set of ticket type keys of one ticket and its add-ons.
-    tickets = list(code_uses(event.event.spec, choices_of(body)).values())
-    locked_tickets = tickets if "" in locked else [keys & locked for keys in tickets if keys & locked]
+    # Each element holds the type keys of a ticket and its add-ons, such as {"standard", "dinner"}.
+    types_per_ticket = list(code_uses(event.event.spec, choices_of(body)).values())
+    # The empty key means that the whole event is locked.
+    locked_tickets = (
+        types_per_ticket
+        if "" in locked_types
+        else [type_keys & locked_types for type_keys in types_per_ticket if type_keys & locked_types]
+    )
     if body.access_code is None:
         return (
             refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code")
@@ -95,11 +102,14 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | 
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
     if code.valid is not None and not code.valid.contains(context.now_ms):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
-    if not all(code.unlocks(keys) for keys in locked_tickets):
+    if not all(code.unlocks(type_keys) for type_keys in locked_tickets):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
-    if code.uses is None or not any(code.applies_to((key,)) for keys in tickets for key in keys):
+    if code.uses is None or not any(
+        code.applies_to((key,)) for type_keys in types_per_ticket for key in type_keys
+    ):
         return None
     uses_left = max(0, code.uses - times_used(event.code_uses, code.hash))
+    # Each locked ticket needs a use. A code that only gives a discount needs at least one.
     if uses_left < max(1, len(locked_tickets)):
         return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code is left for {uses_left} tickets")
     return None
@@ -157,6 +167,7 @@ def form_refusal(context: Context, version: int) -> StepResult | None:
 
 def party_refusal(context: Context, body: Register) -> StepResult | None:
     """Refuse if a ticket type is not on sale or the number of tickets is not allowed."""
+    # Fast path for plain tickets whose types are always on sale.
     if (
         body.addons is UNSET
         and body.invitation is UNSET
@@ -164,15 +175,15 @@ def party_refusal(context: Context, body: Register) -> StepResult | None:
     ):
         return None
     spec = context.event.spec
-    off_sale: str | None = None
+    off_sale_key: str | None = None
     for key in (*body.categories, *(addon.category for addon in body.addons or ())):
         ticket_type = spec.ticket_type(key)
         if ticket_type is None:
             return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
         if not is_on_sale(context, ticket_type, context.channel):
-            off_sale = key
-    if off_sale is not None:
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
+            off_sale_key = key
+    if off_sale_key is not None:
+        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale_key!r} is not on sale now")
     max_tickets = (
         spec.seats_per_registration
         if context.enforces(Policy.TICKET_LIMITS)
@@ -226,6 +237,10 @@ def has_lapsed(context: Context, order: Registration, ticket: Ticket, channel: S
 
 
 def is_paid_to_organizer(context: Context, body: Register) -> bool:
+    """Whether the organizer enters an order whose total they have already received.
+
+    Buyers cannot claim this.
+    """
     return body.paid is True and not context.enforces(Policy.LIST_PRICE)
 
 
@@ -256,11 +271,12 @@ def price_refusal(context: Context, body: Register) -> StepResult | None:
 
 
 def payment_method_refusal(context: Context, body: Register) -> StepResult | None:
+    """Refuse if the chosen method is not offered, or if none was chosen and no method is left to pay with."""
     if body.payment is not UNSET:
         if body.payment not in offered_methods(context) and not _may_transfer_late(context, body):
             return refused(Refusal.PAYMENT_REFUSED, f"{body.payment} is not offered")
     elif (
-        body.visit is UNSET
+        body.visit is UNSET  # no multi-visit pass pays for the order
         and bank_transfers_ended(context)
         and context.enforces(Policy.TRANSFER_CALENDAR)
         and any(ordered_prices_minor(context.event.spec, body, context.now_ms))
@@ -270,9 +286,7 @@ def payment_method_refusal(context: Context, body: Register) -> StepResult | Non
 
 
 def _may_transfer_late(context: Context, body: Register) -> bool:
-    """Whether a bank transfer that may arrive late is allowed, as it is for organizers and rebooked
-    orders.
-    """
+    """Whether a bank transfer may arrive late, which is allowed for organizers and rebooked orders."""
     spec = context.event.spec
     transfer = spec.payment.transfer if spec.payment and body.payment is PaymentMethod.TRANSFER else None
     # `body.order` is set if an existing order is rebooked from another date.
@@ -323,9 +337,9 @@ def person_limit_refusal(
     holdings = context.event_state.person(person)
     if spec.one_per_email and holdings.registrations > len(replaced):
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
-    held = holdings.seats - sum(len(registration.tickets()) for registration in replaced)
-    if spec.seats_per_person is not None and held + tickets > spec.seats_per_person:
-        detail = f"{held} seats are held; {spec.seats_per_person} are allowed"
+    owned_tickets = holdings.seats - sum(len(registration.tickets()) for registration in replaced)
+    if spec.seats_per_person is not None and owned_tickets + tickets > spec.seats_per_person:
+        detail = f"{owned_tickets} seats are held; {spec.seats_per_person} are allowed"
         return refused(Refusal.SEATS_PER_PERSON, detail)
     return None
 
@@ -338,7 +352,11 @@ def second_application_refusal(context: Context, person: str) -> StepResult | No
 
 
 def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> StepResult | None:
-    """Refuse if the added tickets exceed the mailbox's allowance of unpaid tickets (`money/unpaid.py`)."""
+    """Refuse if the mailbox would have too many unpaid tickets.
+
+    This limit and the one for networks stop one person from blocking the seats with orders that are never
+    paid.
+    """
     spec = context.event.spec
     unpaid = context.event_state.unpaid[mailbox]
     if spec.unpaid_limit is None or added_tickets <= 0:
@@ -360,7 +378,12 @@ def parse_mailbox_allowance(detail: str) -> int:
 def network_refusal(
     context: Context, origin: Origin, added_tickets: int, *, provisional: bool = False
 ) -> StepResult | None:
-    """Refuse if the added tickets exceed the network's allowance of unpaid tickets."""
+    """Refuse if the buyer's IP network would have too many unpaid tickets.
+
+    Many honest buyers can share a network, so one order of the maximum size always fits, and orders that were
+    `verified` by mail are exempt. The allowance is higher for `provisional` orders, which are held only
+    briefly.
+    """
     spec = context.event.spec
     unpaid = context.event_state.unpaid[origin.network]
     if (
@@ -376,8 +399,10 @@ def network_refusal(
 
 
 def exceeds_network_share(context: Context, origin: Origin, added_tickets: int) -> bool:
-    """Whether the added unpaid tickets exceed the IP network's share, unless it has no other unpaid
-    tickets.
+    """Whether the order takes its IP network beyond its share of unpaid tickets, and so may become
+    provisional.
+
+    A network's first unpaid order never does.
     """
     spec = context.event.spec
     unpaid = context.event_state.unpaid[origin.network]

@@ -1,9 +1,9 @@
 """Finds the invoices and credit notes of an order, and turns its charges into invoice lines.
 
-An order (one buyer's purchase) can span several registrations, and after a ticket transfer a registration can
-have charges for several orders. All documents of an order are stored with one registration, its billing
-registration. An invoice is open until a credit note cancels it. `seat` fields hold ticket numbers.
-A charge's `pot` says whether it is a price, a fee, or an amount whose refund is undecided.
+A registration holds tickets for one event, while an order is all that one buyer is charged for. If Ada books
+three dates together, her order spans three registrations, and one of them, the billing registration, stores
+all her invoices. If she gives a ticket to Ben and he adds a dinner, that registration has charges for two
+orders: the ticket for Ada's, and the dinner for Ben's. `order` is always an order's id.
 """
 
 from __future__ import annotations
@@ -55,29 +55,30 @@ def is_invoiced(registration: Registration, order: str) -> bool:
 def charged_to(
     order: str, event: Event, registration: Registration, language: str, *, as_sample: bool = False
 ) -> InvoiceCharges:
-    """Return what an order is charged in one registration.
+    """Return the invoice lines of an order in one registration, and how much of them is paid.
 
-    The holder's free tickets are listed too, but not priced tickets that were given away or paid elsewhere
-    (`covered_minor`). Charges paid with test money appear only if `as_sample` is true.
+    For example, three €20 tickets of which one was cancelled for a €5 fee give the lines "2 at €20" and "1 at
+    €5, retained". The holder's free tickets are listed too. Charges paid with test money appear only if
+    `as_sample` is true.
     """
     account = _settled_account(event, registration)
-    is_cancelled = event.status is EventStatus.CANCELLED
+    is_event_cancelled = event.status is EventStatus.CANCELLED
     account = account if as_sample else account.without_test_payments()
     charges = [charge for charge in account.charges if charge.order == order]
-    # Free tickets have no stored charge. Add a charge of zero at a VAT rate of zero for each. `rates`
-    # are (VAT rate, weight) pairs. Further members of a group ticket (`part_of`) get no charge of their own.
-    if order == account.order and not is_cancelled:
+    # Free tickets have no stored charge, so add one of zero to the current holder's order.
+    # `rates` are (VAT rate, weight) pairs: here, the whole amount is taxed at 0%.
+    if order == account.order and not is_event_cancelled:
         charges += [
             TicketCharge(
                 ticket.number, order, Pot.PRICE, amount_minor=0, category=ticket.category, rates=((0, 1),)
             )
             for ticket in registration.seats
-            if ticket.part_of is UNSET
+            if ticket.part_of is UNSET  # a group ticket is listed once, not for each member
             and not ticket.price_minor
-            and not ticket.covered_minor
+            and not ticket.covered_minor  # not a priced ticket that was given away or paid elsewhere
             and is_charged(registration, ticket)
         ]
-    downgraded = {
+    downgraded_numbers = {
         ticket.number
         for ticket in registration.seats
         if ticket.downgrade_fee_minor and is_charged(registration, ticket)
@@ -88,20 +89,23 @@ def charged_to(
     invoiced_types = {
         ticket.number: ticket.invoiced_as for ticket in registration.seats if ticket.invoiced_as
     }
+    # A charge's `seat` is its ticket's number. Its `pot` says whether it is a price, a fee, or money that
+    # the organizer has yet to keep or refund.
     for charge in sorted(charges, key=lambda charge: charge.seat):
         for line in _lines_of(event.spec, charge, language):
-            if charge.pot is Pot.PRICE and not is_cancelled:
-                invoiced = (
+            if charge.pot is Pot.PRICE and not is_event_cancelled:
+                price_line = (
                     replace(line, category=invoiced_types[charge.seat])
                     if charge.seat in invoiced_types
                     else line
                 )
-                numbers_by_line.setdefault(invoiced, []).append(charge.seat)
+                numbers_by_line.setdefault(price_line, []).append(charge.seat)
             else:
-                is_downgrade = charge.pot is Pot.FEE and charge.seat in downgraded
-                retained = replace(_as_retained_line(line, charge.pot), downgrade=is_downgrade or UNSET)
-                numbers_by_line.setdefault(retained, []).append(charge.seat)
+                is_downgrade = charge.pot is Pot.FEE and charge.seat in downgraded_numbers
+                retained_line = replace(_as_retained_line(line, charge.pot), downgrade=is_downgrade or UNSET)
+                numbers_by_line.setdefault(retained_line, []).append(charge.seat)
     lines = tuple(replace(line, seats=tuple(numbers)) for line, numbers in numbers_by_line.items())
+    # `account.funds` are the parts of payments, each allocated to a ticket and a pot like a charge.
     charged_items = {(charge.seat, charge.pot) for charge in charges}
     allocated_funds = [
         funds for funds in account.funds if funds.order == order and (funds.seat, funds.pot) in charged_items
@@ -110,9 +114,7 @@ def charged_to(
 
 
 def refunded_charges_minor(order: str, registration: Registration) -> int:
-    """Return the amount refunded from money that was paying the order's prices and fees in this
-    registration.
-    """
+    """Return how much was refunded of the money that paid the order's prices and fees here."""
     refunds = () if registration.account is UNSET else registration.account.refunds
     return sum(
         part.amount_minor
@@ -124,9 +126,10 @@ def refunded_charges_minor(order: str, registration: Registration) -> int:
 
 
 def _settled_account(event: Event, registration: Registration) -> Account:
-    """Return the account in its settled state.
+    """Return the account with up-to-date charges and allocated payments.
 
-    After an event is cancelled, the stored account may lag behind.
+    The account is recomputed on a copy if none is stored, or if the event was cancelled, after which the
+    stored account may lag behind.
     """
     if registration.account is not UNSET and event.status is not EventStatus.CANCELLED:
         return registration.account
@@ -138,6 +141,7 @@ def _settled_account(event: Event, registration: Registration) -> Account:
 
 def _as_retained_line(line: InvoiceLine, pot: Pot) -> InvoiceLine:
     """Mark a line as a retained amount, such as a cancellation fee, for which the buyer receives no value."""
+    # `worth_minor` is set only if part of the price is a donation, so an unset value must stay unset.
     worth_minor = 0 if line.worth_minor else line.worth_minor
     return replace(line, worth_minor=worth_minor, kept=True, undecided=pot is not Pot.FEE or UNSET)
 
@@ -145,22 +149,28 @@ def _as_retained_line(line: InvoiceLine, pot: Pot) -> InvoiceLine:
 def _lines_of(spec: EventSpec, charge: TicketCharge, language: str) -> list[InvoiceLine]:
     """Return the lines of a charge, one for each part with its own tax rate, without ticket numbers.
 
-    The lines use the ticket type's current rates, so that an organizer can correct a wrong rate.
+    For example, a €100 ticket that includes €30 of catering gives lines of €70 and €30. The lines use the
+    ticket type's current rates (in basis points), so that an organizer can correct a wrong rate.
     """
-    key = charge.category
+    type_key = charge.category
     price_minor = charge.amount_minor
     ticket_type = spec.ticket_type(charge.category)
     if ticket_type is None:
         parts = split_proportionally(price_minor, dict(charge.rates))
-        return [InvoiceLine(key, key, (), part_minor, tax_bp) for tax_bp, part_minor in parts.items()]
+        return [
+            InvoiceLine(title=type_key, category=type_key, seats=(), price_minor=part_minor, tax_bp=tax_bp)
+            for tax_bp, part_minor in parts.items()
+        ]
     title = ticket_type.title.best(language)
     worth_minor = UNSET if ticket_type.worth_minor is None else min(ticket_type.worth_minor, price_minor)
     lines = [
-        InvoiceLine(f"{title} – {part.title.best(language)}", key, (), part_minor, part.rate_bp)
+        InvoiceLine(f"{title} – {part.title.best(language)}", type_key, (), part_minor, part.rate_bp)
         for part, part_minor in zip(ticket_type.tax_parts, part_prices(ticket_type, price_minor), strict=True)
         if part_minor
     ]
     rest_minor = price_minor - sum(line.price_minor for line in lines)
     if rest_minor or not lines:
-        lines.insert(0, InvoiceLine(title, key, (), rest_minor, ticket_type.tax_bp, worth_minor=worth_minor))
+        lines.insert(
+            0, InvoiceLine(title, type_key, (), rest_minor, ticket_type.tax_bp, worth_minor=worth_minor)
+        )
     return lines

@@ -1,8 +1,12 @@
 """The rule that cancels a registration, a ticket or an add-on, and applies the cancellation fee.
 
-`registration.seats` holds the tickets, and `body.seat` is a ticket's number. `envelope.seat` is set if
-the request came through a single ticket's link. Helpers return a `StepResult` to refuse the command, and
-modify `after`, the registration's next version, in place.
+Suppose that the terms refund 80% of a paid €50 ticket. If the buyer or attendee (the registrant) cancels it,
+€10 are kept as a fee. If the organizer cancels it, €40 are promised, and the organizer decides about the
+other €10 later.
+
+The rule edits `after`, a copy of the registration, and returns it in a fact, the record of the change.
+Lookups return a `StepResult` to refuse the command. In stored fields, `seats` holds the tickets and `seat` is
+a ticket's number.
 """
 
 from __future__ import annotations
@@ -118,7 +122,10 @@ def _mark_suspicious(after: Registration) -> None:
 def _requested_tickets(
     context: Context, registration: Registration, number: int | None
 ) -> list[Ticket] | StepResult:
-    """Return the ticket with this number, its group and their add-ons, or all active tickets for None."""
+    """Return the ticket with this number, its group and their add-ons, or all active tickets for None.
+
+    An attendee's link, for which `envelope.seat` is set, gives access only to that attendee's ticket.
+    """
     if number is None:
         if context.envelope.seat is not None:
             return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
@@ -136,11 +143,13 @@ def _cancellable_by_registrant(
 ) -> list[Ticket] | StepResult:
     """Return the requested tickets that a registrant may cancel, or a refusal.
 
-    Anybody may leave a waitlist or give up a hold. The contact cannot cancel transferred tickets. A pass can
-    only be ended by a legal withdrawal, which charges its used visits.
+    Anybody may leave a waitlist or give up a hold. The contact (who registered) cannot cancel tickets that
+    were transferred to others. A multi-visit pass, or "card", can only be ended by a legal withdrawal, which
+    charges its used visits.
     """
     spec = context.event.spec
     is_confirmed = registration.status is RegistrationStatus.CONFIRMED
+    # Even a confirmed registration can have add-ons that are waitlisted or held for payment.
     has_confirmed_ticket = is_confirmed and any(
         ticket.has_place and ticket.held_until_ms is None for ticket in tickets
     )
@@ -150,7 +159,7 @@ def _cancellable_by_registrant(
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be given back")
     if has_confirmed_ticket and has_begun_slot(spec, tickets, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels a slot that has begun")
-    if context.envelope.seat is None:
+    if context.envelope.seat is None:  # the request comes from the contact
         transferred = _transferred_ticket_numbers(registration)
         if number in transferred:
             return refused(Refusal.UNKNOWN_SEAT, f"ticket {number} was passed on")
@@ -173,29 +182,29 @@ def _transferred_ticket_numbers(registration: Registration) -> set[int]:
 def _apply_refund_terms(
     context: Context, before: Registration, after: Registration, numbers: set[int], *, by_buyer: bool
 ) -> None:
-    """Apply the refund terms to the cancelled tickets.
-
-    A registrant pays the fee of the terms, and loses the visit of a pass by cancelling late. If the organizer
-    cancels, the promised refund is due and the organizer decides about the rest; a pass has no such promise.
-    """
+    """Set the fees or promised refunds of the cancelled tickets (`numbers`) in `after`."""
     spec = context.event.spec
     now_ms = context.now_ms
+    # Tickets whose days or slots were called off are refunded in full. The terms apply to the others.
     numbers = waive_fees_for_cancelled_times(context.event, before, after, numbers)
     if by_buyer:
         charge_cancellation_fees(context.event, before, after, numbers, now_ms)
         was_confirmed = before.status is RegistrationStatus.CONFIRMED
+        # Newer rules versions also keep a fee for tickets that were paid outside Veltrix.
         if was_confirmed and context.has(Fix.FEES_ELSEWHERE):
             retain_fees_elsewhere(spec, after, numbers, now_ms)
+        # If a multi-visit pass paid for the ticket, a late cancellation uses up the visit.
         if before.visit is not UNSET and was_confirmed and is_late_cancellation(spec, before, now_ms):
             after.visit = replace(before.visit, spent=True)
-    elif not pass_terms_of(spec, before):
+    elif not pass_terms_of(spec, before):  # no refund is promised for a pass itself
         promise_refunds(context.event, before, after, numbers, now_ms)
 
 
 def _apply_course_fee(context: Context, before: Registration, after: Registration, fee_minor: int) -> None:
-    """Replace the fees of the confirmed tickets with this occurrence's share of the course's fee."""
-    charged = with_fee(before, fee_minor, charge_now=context.by_registrant)
+    """Replace the fees of the confirmed tickets with this date's share of the course's fee."""
+    charged_tickets = with_fee(before, fee_minor, charge_now=context.by_registrant)
+    # `with_fee` returns the same object for a ticket that it leaves alone. Such tickets stay as in `after`.
     after.seats = tuple(
         ticket if charged_ticket is original else charged_ticket
-        for original, charged_ticket, ticket in zip(before.seats, charged, after.seats, strict=True)
+        for original, charged_ticket, ticket in zip(before.seats, charged_tickets, after.seats, strict=True)
     )

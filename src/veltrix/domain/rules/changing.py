@@ -70,10 +70,12 @@ def move(context: Context, body: Move) -> StepResult:
     needed_seats = Counter[str]()
     # A group ticket is stored as one ticket per person, and the others point to the first (their leader).
     group_leaders = {ticket.number: ticket.part_of for ticket in registration.seats if ticket.part_of}
-    numbers = [group_leaders.get(number, number) for number in (body.seat, *(body.together or ()))]
-    body = replace(body, seat=numbers[0])
+    requested_numbers = [group_leaders.get(number, number) for number in (body.seat, *(body.together or ()))]
+    body = replace(body, seat=requested_numbers[0])
+    # Move the requested tickets and then the other members of their groups, each only once.
     for number in dict.fromkeys(
-        numbers + [number for number, leader in group_leaders.items() if leader in numbers]
+        requested_numbers
+        + [number for number, leader in group_leaders.items() if leader in requested_numbers]
     ):
         moved = _move_ticket(context, after, number, body, needed_seats)
         if isinstance(moved, StepResult):
@@ -93,8 +95,9 @@ def move(context: Context, body: Move) -> StepResult:
             share_quantity_discount(context.event, after)
     # The new price may already exclude cancelled days of the event, which must not be refunded again.
     record_refunded_days(context.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
-    settle(context.event, after)
-    # `origin` identifies the mailbox and network whose limits on unpaid tickets apply to the order.
+    settle(context.event, after)  # reallocate the payments to the new prices
+    # A move from a free to a priced type adds unpaid tickets, which are limited for each mailbox and IP
+    # network (the `origin`). Without an origin, none of the tickets were counted before.
     if not _is_exempt_from_unpaid_limit(registration):
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
@@ -125,6 +128,7 @@ def _move_ticket(
     admission_ticket = item if item.addon is UNSET else active_ticket(registration, item.addon.ticket)
     assert admission_ticket is not None, "add-ons are cancelled with their ticket"
     access_code = ticket_code(context, registration, admission_ticket)
+    # Only the named ticket and the members of its group change their type.
     type_key = body.category if body.seat in (number, item.part_of) else item.category
     changes_only_slot = body.slot is not UNSET and type_key == item.category
     if not changes_only_slot and (refusal := ticket_type_refusal(context, type_key, access_code)):
@@ -179,15 +183,17 @@ def _kind_after_move(
     return slot if isinstance(slot, StepResult) else ticket_kind_key(type_key, slot)
 
 
-def _is_even_swap(ticket: Ticket, moved: Ticket, source: TicketType, target: TicketType) -> bool:
-    """Whether an add-on is replaced by an alternative with the same price and tax."""
+def _is_even_swap(ticket: Ticket, moved: Ticket, old_type: TicketType, new_type: TicketType) -> bool:
+    """Whether an add-on is replaced by an alternative with the same price and tax, so the invoice can
+    stay.
+    """
     are_alternatives = bool(ticket.slot and moved.slot) or (
-        source.group is not None and source.group == target.group
+        old_type.group is not None and old_type.group == new_type.group
     )
     return (
         ticket.addon is not UNSET
         and are_alternatives
-        and (ticket.price_minor, rates_of(source)) == (moved.price_minor, rates_of(target))
+        and (ticket.price_minor, rates_of(old_type)) == (moved.price_minor, rates_of(new_type))
     )
 
 
@@ -217,26 +223,33 @@ def _apply_move(
     registration: Registration,
     ticket: Ticket,
     kind: str,
-    code: AccessCode | None,
+    access_code: AccessCode | None,
     needed_seats: Counter[str],
 ) -> Ticket | StepResult:
     """Return the ticket with its new type or slot and its new price, or a refusal."""
-    event, spec, (key, slot) = context.event_state, context.event.spec, split_ticket_kind_key(kind)
-    source, target = spec.ticket_type(ticket.category), spec.ticket_type(key)
-    assert source is not None, "a published event keeps its categories"
-    assert target is not None, "an unknown category is refused"
+    event, spec, (type_key, slot) = context.event_state, context.event.spec, split_ticket_kind_key(kind)
+    old_type, new_type = spec.ticket_type(ticket.category), spec.ticket_type(type_key)
+    assert old_type is not None, "a published event keeps its categories"
+    assert new_type is not None, "an unknown category is refused"
     moved = replace(ticket, slot=slot or UNSET)
-    if target is not source:
-        moved = reprice_ticket(event.event, registration, moved, target, code)
-        keeps_invoice = context.has(Fix.SWAP_KEEPS_INVOICE) and _is_even_swap(ticket, moved, source, target)
+    if new_type is not old_type:
+        moved = reprice_ticket(event.event, registration, moved, new_type, access_code)
+        keeps_invoice = context.has(Fix.SWAP_KEEPS_INVOICE) and _is_even_swap(
+            ticket, moved, old_type, new_type
+        )
         moved.invoiced_as = (ticket.invoiced_as or ticket.category) if keeps_invoice else UNSET
-    if target is not source and ticket.addon is not UNSET:
-        moved.code = code.hash if code is not None and code.applies_to((key,)) else UNSET
+    if new_type is not old_type and ticket.addon is not UNSET:
+        moved.code = (
+            access_code.hash if access_code is not None and access_code.applies_to((type_key,)) else UNSET
+        )
+    # A ticket that has no seat yet needs neither a free seat nor a payment to move.
     if not ticket.has_place or registration.status not in SEATED:
         if ticket.addon is not UNSET:  # it joins another waitlist, at the end
             moved.addon = replace(ticket.addon, arrival=context.arrival)
         return moved
     extra_minor = moved.price_minor - ticket.price_minor
+    # `hold_s` returns a duration if the difference must be paid in advance. An add-on can be held until
+    # then, but a confirmed ticket cannot.
     if (
         context.by_registrant
         and ticket.addon is UNSET
@@ -250,7 +263,9 @@ def _apply_move(
     # Count one seat in each pool that the new kind uses and the old kind does not.
     needed_seats.update(dict(event.need_of((kind,))).keys() - dict(event.need_of((ticket.kind,))).keys())
     if not can_seat(event, tuple(sorted(needed_seats.items()))):
-        return refused(Refusal.FULL, f"there is no room in {'slot' if slot else 'category'} {slot or key!r}")
+        return refused(
+            Refusal.FULL, f"there is no room in {'slot' if slot else 'category'} {slot or type_key!r}"
+        )
     if ticket.addon is UNSET or ticket.held_until_ms is not None:
         return moved
     return seated_addon(event, registration, moved, extra_minor, context.now_ms)
@@ -282,8 +297,8 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
     )
     if isinstance(slot, StepResult):
         return slot
-    need = event.need_of((ticket_kind_key(body.category, slot),) * ticket_type.seat_count)
-    if registration.status in SEATED and not can_seat(event, need):
+    needed_seats = event.need_of((ticket_kind_key(body.category, slot),) * ticket_type.seat_count)
+    if registration.status in SEATED and not can_seat(event, needed_seats):
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
     ticket = Ticket(event.next_seat, body.category, ticket_type.price_minor, ticket_type.currency)
     ticket.slot = slot or UNSET
@@ -339,7 +354,7 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     if refusal := form_refusal(context, body.form_version):
         return refusal
     number = context.envelope.seat
-    if number is None:
+    if number is None:  # the request is for the whole registration
         after = next_version(context, registration, box=body.box)
         return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after))
     ticket = next(ticket for ticket in registration.seats if ticket.number == number)
@@ -349,7 +364,7 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     if ticket.box is None:
         changed.person, reason = body.person, TICKET_CLAIMED
         if ticket.holder > 1:
-            changed.claimed = True
+            changed.claimed = True  # otherwise the replaced code would look like a transfer
     elif ticket.person is not UNSET and ticket.person != body.person:
         changed = replace(with_new_code(context, changed), person=body.person)
         reason = TICKET_CLAIMED

@@ -1,8 +1,8 @@
 """The rule for checking in a scanned ticket, and for undoing a check-in.
 
-A check-in list is a separate entrance, such as a day or a workshop; a ticket's `Visits` count its check-ins
-per list. `body.seat` is the ticket's number, and `holder` a counter that invalidates old codes after a
-transfer.
+At a simple event, a ticket is admitted once. Other events have check-in lists, each for a separate entrance
+such as a day or a workshop. A weekend ticket may be admitted once on Saturday's list and once on Sunday's. It
+then has two `Visits` records, one per list, while `checked_in_ms` keeps the time of its first check-in.
 """
 
 from __future__ import annotations
@@ -26,22 +26,21 @@ from veltrix.domain.slots.schedule import allowed_check_ins, ticket_schedule
 def check_in(context: Context, body: CheckIn) -> StepResult:
     """Check in a ticket, or undo a check-in.
 
-    A ticket is admitted as often as its list allows, or else once.
-
     If the event has days, a scan that names no list uses the list of the current or next day.
     """
     scanned = _scanned_ticket(context, body)
     if isinstance(scanned, StepResult):
         return scanned
     registration, ticket = scanned
+    # A scanner that was offline reports the time of the scan, which must not lie in the future.
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
-    kind = FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN
-    # The time at which a rescheduling made used tickets valid again.
+    fact_kind = FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN
+    # Rescheduling an event can make used tickets valid again. Scans before that time no longer count.
     revalidated_ms = context.event.moves.revalidated_ms
     if at_ms == context.now_ms:  # a scan after a rescheduling counts, even in the same millisecond
         at_ms = max(at_ms, revalidated_ms)
-    if 0 <= at_ms < revalidated_ms:  # a late upload of a scan from before the rescheduling
-        return _record_scan(context, kind, registration, ticket, body)
+    if 0 <= at_ms < revalidated_ms:  # an old scan, uploaded late: record it, but leave the ticket unused
+        return _record_scan(context, fact_kind, registration, ticket, body)
     spec = context.event.spec
     # Extend the event to the end of its last time slot before looking up the current day.
     spec = spec_covering_slots(context, spec) if spec.days else spec
@@ -55,14 +54,15 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
         if check_in_list is None:
             return refused(Refusal.NOT_ON_LIST, f"there is no check-in list {list_key!r}")
         # The number of check-ins allowed: 0 for unlimited, None if the list does not admit the ticket.
-        times = allowed_check_ins(spec, check_in_list, registration, ticket)
-        if times is None:
+        list_limit = allowed_check_ins(spec, check_in_list, registration, ticket)
+        if list_limit is None:
             return refused(Refusal.NOT_ON_LIST, _why_not_on_list(context, registration, ticket, list_key))
         window = None if body.undo else check_in_list.window
         if window is not None and not window.contains(at_ms):
             return refused(Refusal.LIST_NOT_OPEN, f"{list_key!r} does not admit anybody at this time")
-        allowed_times = times
+        allowed_times = list_limit
     previous_visits = next((visits for visits in ticket.visits or () if visits.list_key == list_key), None)
+    # A check-in without a list or a device is stored only as `checked_in_ms`.
     if previous_visits is None and body.list_key is UNSET and ticket.checked_in_ms is not None:
         previous_visits = Visits(list_key, times=1, at_ms=ticket.checked_in_ms)
     if body.undo:
@@ -74,10 +74,13 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
         return refused(Refusal.ALREADY_CHECKED_IN, f"checked in {by_device}at {previous_visits.at_ms}")
     else:
         visits = Visits(
-            list_key, 1 if previous_visits is None else previous_visits.times + 1, at_ms, body.device or ""
+            list_key,
+            times=1 if previous_visits is None else previous_visits.times + 1,
+            at_ms=at_ms,
+            device=body.device or "",
         )
         changed = _with_check_in(ticket, visits, body)
-    return _record_scan(context, kind, registration, changed, body)
+    return _record_scan(context, fact_kind, registration, changed, body)
 
 
 def _record_scan(
@@ -101,12 +104,14 @@ def _why_not_on_list(context: Context, registration: Registration, ticket: Ticke
 
 
 def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | StepResult:
-    """The confirmed ticket that was scanned, with its registration; or why it is not valid."""
+    """Return the confirmed ticket with the scanned number (`body.seat`) and its registration, or a
+    refusal.
+    """
     event = context.event_state
     if event.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
-    owner = event.seat_owners.get(body.seat)
-    registration = event.registrations.get(owner) if owner else None
+    registration_id = event.seat_owners.get(body.seat)
+    registration = event.registrations.get(registration_id) if registration_id else None
     tickets = () if registration is None else registration.seats
     ticket = next((ticket for ticket in tickets if ticket.number == body.seat), None)
     if ticket is not None and ticket.passed_on is not UNSET:
@@ -115,6 +120,7 @@ def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Tick
         return refused(Refusal.UNKNOWN_SEAT, f"seat {body.seat} is an add-on; scan the ticket")
     if registration is None or ticket is None or not ticket.active or ticket.donation:
         return refused(Refusal.UNKNOWN_SEAT, f"there is no active seat {body.seat}")
+    # `holder` is a counter in the QR code. A transfer raises it, which invalidates the old code.
     if ticket.holder != body.holder:
         return refused(Refusal.TICKET_REPLACED, "the seat has a newer ticket")
     if registration.is_test_mode:

@@ -1,9 +1,12 @@
 """Moves the deadlines of holds (temporary seat reservations), and extends some holds past their deadline.
 
-An overdue hold lasts until the event ends while an unmatched bank payment (`Payment.questions`) may belong to
-it, and until the event starts if it is nearly paid. A bank transfer may also get a grace period, because its
-arrival is unknown until a bank statement is imported. The functions modify `after`, the registration's next
-version; its `seats` are the tickets and add-ons.
+An unpaid registration is `HELD` as a whole. A confirmed one can still have unpaid add-ons, each with its own
+deadline, and `hold_deadline_ms` is then the earliest of those. A hold can outlast its deadline in two ways:
+
+- It continues as overdue if the money is probably there, for example if €95 of €100 have arrived.
+- A bank transfer may get one grace period, because its arrival is unknown until a statement is imported.
+
+The functions modify `after`, the registration's next version, whose `seats` are its tickets and add-ons.
 """
 
 from __future__ import annotations
@@ -29,7 +32,10 @@ from veltrix.domain.waitlist_promotion import hold_end_ms
 
 
 def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -> None:
-    """Apply `new_deadline_ms` to the deadline of a held registration and of each held add-on."""
+    """Apply `new_deadline_ms` to the deadline of a held registration and of each held add-on.
+
+    Each new deadline raises `hold_number`, so that an expiry command for the old deadline is ignored.
+    """
     if after.status is RegistrationStatus.HELD and after.hold_deadline_ms is not None:
         after.hold_number += 1
         after.hold_deadline_ms = new_deadline_ms(after.hold_deadline_ms)
@@ -44,15 +50,13 @@ def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -
 
 
 def set_next_deadline(after: Registration, until_ms: int) -> None:
-    """Set a held registration's deadline or, if it is confirmed, the deadline of its first expiring
-    add-ons.
-    """
+    """Set the deadline of a held registration, or else of the add-ons that expire first."""
     if after.status is RegistrationStatus.HELD:
         after.hold_number += 1
         after.hold_deadline_ms = until_ms
     else:
-        first_ms = after.hold_deadline_ms
-        move_deadlines(after, lambda deadline_ms: until_ms if deadline_ms == first_ms else deadline_ms)
+        earliest_ms = after.hold_deadline_ms
+        move_deadlines(after, lambda deadline_ms: until_ms if deadline_ms == earliest_ms else deadline_ms)
 
 
 def addon_held_until(ticket: Ticket, until_ms: int) -> Ticket:
@@ -67,9 +71,8 @@ def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
     being decided.
     """
     before = event.registrations.get(after.id)
-    # `hold_number` increases whenever a hold gets a new deadline.
-    is_new = before is None or before.hold_number != after.hold_number
-    if is_new and after.status is RegistrationStatus.HELD:
+    has_new_deadline = before is None or before.hold_number != after.hold_number
+    if has_new_deadline and after.status is RegistrationStatus.HELD:
         until_ms = _usable_until_ms(event, after, after.tickets())
         if now_ms < until_ms < (after.hold_deadline_ms or 0):
             after.hold_deadline_ms = until_ms
@@ -81,19 +84,19 @@ def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
             after.set_tickets(tickets_with(after, addon_held_until(ticket, until_ms)))
 
 
-def _usable_until_ms(event: EventState, order: Registration, tickets: list[Ticket]) -> int:
+def _usable_until_ms(event: EventState, registration: Registration, tickets: list[Ticket]) -> int:
     """Return when the last of these tickets becomes useless, because its days or its time slot are over."""
     return max(
-        [event.lapses.ticket_until_ms(order, ticket, SalesChannel.RESERVATION) for ticket in tickets],
+        [event.lapses.ticket_until_ms(registration, ticket, SalesChannel.RESERVATION) for ticket in tickets],
         default=0,
     )
 
 
 def grant_grace(context: Context, after: Registration) -> bool:
-    """Start the grace period of holds whose bank transfer is now overdue.
+    """Start the grace period of holds whose bank transfer is late, and return whether the deadline moved.
 
-    The missed deadline is stored as `missed_ms`, which prevents a second grace period. Return whether the
-    deadline moved.
+    The missed deadline is stored as `missed_ms`, which prevents a second grace period. The `Fix` checks keep
+    the results of commands that were logged under older rules.
     """
     spec = context.event.spec
     payment = after.payment
@@ -104,8 +107,8 @@ def grant_grace(context: Context, after: Registration) -> bool:
     # Newer rules end the grace period early if the tickets can no longer be used.
     if context.has(Fix.UNIFORM_SALE_CHECKS):
         due_addons = [ticket for ticket in after.seats if ticket.held_until_ms == due_ms]
-        held = after.tickets() if after.status is RegistrationStatus.HELD else due_addons
-        until_ms = min(until_ms, _usable_until_ms(context.event_state, after, held))
+        due_tickets = after.tickets() if after.status is RegistrationStatus.HELD else due_addons
+        until_ms = min(until_ms, _usable_until_ms(context.event_state, after, due_tickets))
     # Older rules give no grace period to an unfinished booking of several dates.
     is_excluded = is_incomplete(after) and not context.has(Fix.BOOKING_BY_TRANSFER)
     # A provisional hold is a short one that waits for the buyer to confirm their e-mail address.
@@ -139,7 +142,7 @@ def forget_missed_deadlines(after: Registration) -> None:
 def overdue_until_ms(spec: EventSpec, registration: Registration, addon: Ticket | None = None) -> int:
     """Until when the registration's hold, or that of one add-on, continues as overdue; 0 if it does not."""
     payment = payment_of(registration)
-    if payment.questions:
+    if payment.questions:  # bank payments that the organizer has yet to assign may belong to it
         return spec.ends_ms()
     if registration.status is RegistrationStatus.HELD:
         nearly_paid = _is_nearly_paid(
@@ -156,8 +159,11 @@ def _is_nearly_paid(paid_minor: int, price_minor: int) -> bool:
 
 
 def _nearly_paid_addons(registration: Registration) -> set[int]:
-    """The numbers of the held add-ons that are nearly paid."""
-    # The money left for held add-ons after everything else is paid.
+    """Return the numbers of the held add-ons that are nearly paid.
+
+    For example, €69 were paid for a €50 ticket and two held €20 add-ons. The spare €19 nearly pay for the
+    first add-on, and leave nothing for the second.
+    """
     spare_minor = registration.spendable_minor() - total_without_held_addons_minor(registration)
     numbers: set[int] = set()
     for ticket in registration.seats:
@@ -180,8 +186,8 @@ def review_overdue_hold(context: Context, after: Registration) -> bool:
     after.payment = replace(payment, overdue=UNSET)
     if after.hold_deadline_ms is None:
         return False
-    grace_ms = limits.HOLD_AFTER_QUESTION_DAYS * limits.PAYMENT_DAY_S * 1000
-    until_ms = hold_end_ms(context.event_state, context.now_ms + grace_ms)
+    notice_ms = limits.HOLD_AFTER_QUESTION_DAYS * limits.PAYMENT_DAY_S * 1000
+    until_ms = hold_end_ms(context.event_state, context.now_ms + notice_ms)
     move_deadlines(after, lambda deadline_ms: min(deadline_ms, until_ms))
     if after.status is RegistrationStatus.HELD:
         after.hold_deadline_ms = until_ms

@@ -80,9 +80,10 @@ def create_event(context: Context, body: CreateEvent) -> StepResult:
 
 
 def change_event(context: Context, body: ChangeEvent) -> StepResult:
-    """Replace the specification. A finished event can only be archived, or rescheduled soon after its end.
+    """Replace the event's settings, unless somebody else has changed them since version `body.if_version`.
 
-    The fact's reason is a comma-separated list of what changed, such as "title,venue".
+    A finished event can only be archived, or rescheduled soon after its end. The fact's reason is a
+    comma-separated list of what changed, such as "title,venue".
     """
     event = context.event
     spec = body.spec
@@ -144,12 +145,12 @@ def _rescheduled(event: Event, options: Rescheduling, now_ms: int) -> Event:
     """
     # Check-ins before `revalidated_ms` are void. Adding 1 includes those of the current millisecond.
     revalidated_ms = now_ms + 1 if options.revalidates else event.moves.revalidated_ms
-    moves = replace(event.moves, rescheduled_ms=now_ms, revalidated_ms=revalidated_ms)
+    history = replace(event.moves, rescheduled_ms=now_ms, revalidated_ms=revalidated_ms)
     if event.status is EventStatus.ENDED:
         event = replace(event, status=EventStatus.OPEN if options.reopens else EventStatus.CLOSED)
-    if event.changes and event.changes[-1].version == event.version:
+    if event.changes and event.changes[-1].version == event.version:  # this change is announced
         event = replace(event, reminded_ms=now_ms)
-    return replace(event, moves=moves)
+    return replace(event, moves=history)
 
 
 def spec_covering_slots(context: Context, spec: EventSpec) -> EventSpec:
@@ -158,7 +159,11 @@ def spec_covering_slots(context: Context, spec: EventSpec) -> EventSpec:
 
 
 def _is_withdrawn(context: Context, ticket_type: TicketType) -> bool:
-    """Whether this change or an earlier one ended the ticket type's sale before its planned time."""
+    """Whether this change or an earlier one ended the ticket type's sale before its planned time.
+
+    The box office may sell a type whose sale ended as planned, but not a withdrawn one. The tolerance allows
+    for a sender whose clock is ahead.
+    """
     stored = context.event.spec.ticket_type(ticket_type.key)
     closes_ms = ticket_type.window.closes_ms if ticket_type.window else None
     if stored is None or closes_ms is None or closes_ms > context.now_ms + limits.WITHDRAWAL_TOLERANCE_MS:
@@ -170,7 +175,7 @@ def _is_withdrawn(context: Context, ticket_type: TicketType) -> bool:
 
 
 def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) -> EventSpec:
-    """Set the draw's protocol options. An existing draw keeps those with which it began."""
+    """Set what the ticket lottery publishes as proof. An existing draw (`before`) keeps its options."""
     if spec.draw is None or not context.has(Fix.DRAW_PROVES_WINNERS):
         return spec
     draw = replace(
@@ -184,7 +189,10 @@ def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) 
 
 
 def _with_day_limits(context: Context, spec: EventSpec) -> EventSpec:
-    """Lift the capacity limits of cancelled days, except during a draw or once the event is finished."""
+    """Lift the capacity limits of cancelled days, except during a draw or once the event is finished.
+
+    Otherwise a sold-out Friday would still block the sale of weekend tickets after it was cancelled.
+    """
     event = context.event
     is_drawing = event.draw_phase(context.now_ms) in (DrawPhase.CLOSED, DrawPhase.DRAWING)
     if not context.has(Fix.DAY_TICKETS) or is_drawing or finished_refusal(event):
@@ -195,10 +203,14 @@ def _with_day_limits(context: Context, spec: EventSpec) -> EventSpec:
 def _with_announced_spec(
     context: Context, spec: EventSpec, note: str | UnsetType = UNSET, *, silent: bool = False
 ) -> Event:
-    """Return the event's next version with `spec`, recording changes of time or venue for announcements."""
+    """Return the event's next version with `spec`, recording changes of time or venue for attendees.
+
+    Newer rules then stretch the event over its time slots. For example, a new slot until 19:00 moves an end
+    of 18:00 to 19:00. The announcements are computed first, so that this extension is not announced.
+    """
     if not context.has(Fix.ANNOUNCED_CHANGES):
         return next_event_version(context, spec=spec)
-    changes = announced_changes(
+    announcements = announced_changes(
         context.event,
         context.now_ms,
         spec,
@@ -207,12 +219,12 @@ def _with_announced_spec(
         has_registrations=has_registrations(context),
     )
     event = context.event
-    moves = event.moves
-    if context.has(Fix.RESCHEDULING):  # an extension caused by slots is not announced
-        moves = replace(moves, previous=previous_times(event, spec))
+    history = event.moves
+    if context.has(Fix.RESCHEDULING):
+        history = replace(history, previous=previous_times(event, spec))
         spec = extended_to_last_slot(with_earlier_start(event.spec, spec))
-        changes = event.changes if spec == event.spec and note is UNSET else changes
-    return next_event_version(context, spec=spec, changes=changes, moves=moves)
+        announcements = event.changes if spec == event.spec and note is UNSET else announcements
+    return next_event_version(context, spec=spec, changes=announcements, moves=history)
 
 
 def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
@@ -224,10 +236,10 @@ def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
         published=event.status is not EventStatus.DRAFT,
         max_pools=_max_pools_per_ticket_type(context),
     )
-    taken = {key: pool.taken for key, pool in context.event_state.pools.items()}
+    taken_by_pool = {key: pool.taken for key, pool in context.event_state.pools.items()}
     if not faults and context.envelope.actor is not Actor.SYSTEM:
-        faults = check_booked_slots(event.spec, spec, taken)
-    faults = faults or check_taken_seats(event.spec, spec, context.event_state.taken_seats, taken)
+        faults = check_booked_slots(event.spec, spec, taken_by_pool)
+    faults = faults or check_taken_seats(event.spec, spec, context.event_state.taken_seats, taken_by_pool)
     if context.event_state.counters.has_entries or event.draw is not None:
         faults += check_entered_draw(event, spec, context.now_ms)
     return faults + check_sold_days(event.spec, spec) if has_registrations(context) else faults
@@ -341,12 +353,12 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
         return refused(Refusal.INVALID_CHANGE, recorded(spec))
     if spec.payment is not None and spec.starts_ms() != event.spec.starts_ms() and has_registrations(context):
         spec = with_full_refund(spec, context.now_ms)
+    # Time slots move with their day, unless that would cause validation errors.
     if context.has(Fix.RESCHEDULING) and not check_spec(shifted_spec := with_slots_shifted(event.spec, spec)):
         spec = shifted_spec
     spec = _with_day_limits(context, spec)
-    after = _with_announced_spec(
-        context, spec, silent=isinstance(body, CancelDay)
-    )  # a cancelled day is not announced as a change of time
+    # A cancelled day is not announced as a change of time.
+    after = _with_announced_spec(context, spec, silent=isinstance(body, CancelDay))
     return accepted(context.event_fact(kind, after, reason=body.day))
 
 
@@ -358,18 +370,18 @@ def with_changed_day(
     if day is None:
         return Fault("day", "no_choice")
     refund = DayRefund(now_ms, follows_slots)
-    changed = (
+    changed_day = (
         _moved_day(spec, day, body, now_ms)
         if isinstance(body, MoveDay)
         else _cancelled_day(day, body, refund)
     )
-    if isinstance(changed, Fault):
-        return changed
-    if changed == day:
+    if isinstance(changed_day, Fault):
+        return changed_day
+    if changed_day == day:
         return spec
-    days = [changed if other is day else other for other in spec.days]
-    after = spec.with_days(sorted(days, key=lambda other: other.starts_ms(spec.time_zone)))
-    return next(iter(check_spec(after)), after)
+    days = [changed_day if other is day else other for other in spec.days]
+    changed_spec = spec.with_days(sorted(days, key=lambda other: other.starts_ms(spec.time_zone)))
+    return next(iter(check_spec(changed_spec)), changed_spec)
 
 
 def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault:
@@ -393,6 +405,7 @@ def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | F
 
 
 def _cancelled_day(day: Day, body: CancelDay, refund: DayRefund) -> Day | Fault:
+    """Return the day as cancelled. Cancelling it again must not change the decision about refunds."""
     if day.cancelled:
         return day if body.refund == (day.refund is not None) else Fault("refund", "day_refund_decided")
     return replace(day, cancelled=True, refund=refund if body.refund else None)
@@ -403,8 +416,8 @@ def with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
     until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
     if until_ms <= now_ms:
         return spec
-    offered_ms = 0 if spec.full_refund is None else spec.full_refund.until_ms
-    return replace(spec, full_refund=FullRefund(max(until_ms, offered_ms), now_ms))
+    previous_until_ms = 0 if spec.full_refund is None else spec.full_refund.until_ms
+    return replace(spec, full_refund=FullRefund(until_ms=max(until_ms, previous_until_ms), before_ms=now_ms))
 
 
 def has_registrations(context: Context) -> bool:

@@ -1,11 +1,12 @@
-"""Rechecks and reprices an existing order when it gets, or gets back, its seats.
+"""Rechecks and reprices an existing order (a `Registration`) when it gets, or gets back, its seats.
 
 An order may wait for weeks for approval, a lottery win, promotion from the waitlist or a late payment.
-Meanwhile, others may use up its access code, and a ticket may "lapse" because its days or time slot are over
-or cancelled. Lapsed tickets are dropped.
+Suppose that Ada waits with a Friday ticket and a Sunday ticket, and seats become free on Saturday. Her Friday
+ticket has "lapsed": its days or time slot are over or cancelled. That ticket is cancelled without a fee, and
+she gets a seat for Sunday.
 
-A `SalesChannel` says how the order gets its seats, and `OVERRIDES` lists the policies that each channel
-skips. The functions modify `after`, the order's next version; its `seats` are the tickets and add-ons.
+The functions modify `after`, the order's next version, whose `seats` are its tickets and add-ons. A `Fact`
+records the change.
 """
 
 from __future__ import annotations
@@ -42,9 +43,9 @@ def readmit(
 ) -> StepResult | None:
     """Drop the order's lapsed tickets and reprice the rest. Return a refusal, or None on success.
 
-    `after` must have an active status. If the order was inactive, its access codes, invitation and per-person
-    limits are checked again. The caller passes the refusal `duplicate` if the person has since applied or
-    entered again.
+    `after` must have an active status, and `channel` says how the order gets its seats. If the order was
+    inactive, others may have used its access codes or invitation, so those and the per-person limits are
+    checked again. The caller passes the refusal `duplicate` if the person has since applied or entered again.
     """
     event = context.event_state
     spec = context.event.spec
@@ -58,8 +59,10 @@ def readmit(
             return refused(Refusal.CATEGORY_NOT_ON_SALE, "its days or slots are over or cancelled")
     elif before.status in (RegistrationStatus.DECLINED, RegistrationStatus.EXPIRED):
         # Earlier versions refuse the whole order instead of dropping tickets.
-        slots = closed_slots(spec, after)
-        if tickets_on_cancelled_days(spec, after) or any(ticket.slot in slots for ticket in after.tickets()):
+        closed_slot_keys = closed_slots(spec, after)
+        if tickets_on_cancelled_days(spec, after) or any(
+            ticket.slot in closed_slot_keys for ticket in after.tickets()
+        ):
             return refused(Refusal.CATEGORY_NOT_ON_SALE, "its day or slot was cancelled meanwhile")
         apply_missed_reductions(spec, after)
     if before.status in ACTIVE:
@@ -88,6 +91,7 @@ def _keep_usable_tickets(event: EventState, after: Registration, now_ms: int, ch
         _cancel_without_fee(after, lapsed)
         if after.status is RegistrationStatus.CANCELLED:
             return False
+    # People who join late may pay only for the remaining days, unless the channel skips that policy.
     if Policy.LATE_JOINER_PRICE not in OVERRIDES[channel]:
         prorate_waiting_tickets(event.event, after, now_ms)
     return True
@@ -95,17 +99,18 @@ def _keep_usable_tickets(event: EventState, after: Registration, now_ms: int, ch
 
 def _cancel_without_fee(after: Registration, numbers: Collection[int]) -> None:
     """Cancel these tickets with their add-ons. Cancelling all tickets cancels the order."""
-    prices = {
+    cancelled_prices = {
         ticket.number: ticket.price_minor
         for ticket in after.active_tickets()
         if ticket.number in numbers or (ticket.addon and ticket.addon.ticket in numbers)
     }
-    set_fees(after, {number: 0 for number, price_minor in prices.items() if price_minor})
+    set_fees(after, {number: 0 for number, price_minor in cancelled_prices.items() if price_minor})
     if all(ticket.number in numbers for ticket in after.tickets()):
         after.status = RegistrationStatus.CANCELLED
     else:
         after.seats = tuple(
-            replace(ticket, active=False) if ticket.number in prices else ticket for ticket in after.seats
+            replace(ticket, active=False) if ticket.number in cancelled_prices else ticket
+            for ticket in after.seats
         )
 
 
@@ -140,31 +145,33 @@ def _leave_waitlist(event: EventState, order: Registration, now_ms: int) -> Fact
 
     Donations are cancelled with the last ticket, so that nobody pays without getting a seat.
     """
-    lapsed = {
+    lapsed_numbers = {
         number for number, until_ms in event.lapses.waiting_tickets(order).items() if until_ms <= now_ms
     }
-    kind = FactKind.REGISTRATION_CANCELLED
+    fact_kind = FactKind.REGISTRATION_CANCELLED
     ticket_number = None
-    if any(ticket.number not in lapsed and not ticket.donation for ticket in order.tickets()):
-        kind = FactKind.REGISTRATION_SEAT_CANCELLED
-        ticket_number = min(lapsed)
-        lapsed = {other.number for other in order.seats if ticket_number in (other.number, other.part_of)}
+    if any(ticket.number not in lapsed_numbers and not ticket.donation for ticket in order.tickets()):
+        fact_kind = FactKind.REGISTRATION_SEAT_CANCELLED
+        ticket_number = min(lapsed_numbers)
+        # The members of a group ticket (`part_of`) leave together.
+        lapsed_numbers = {
+            other.number for other in order.seats if ticket_number in (other.number, other.part_of)
+        }
     after = order.following(now_ms)
-    _cancel_without_fee(after, lapsed if ticket_number else {ticket.number for ticket in order.seats})
-    reason = called_off_reason(event.event.spec, order, lapsed) or LAPSED
-    return Fact(kind, order.event, event.event.organizer, after, seat=ticket_number, reason=reason)
+    _cancel_without_fee(after, lapsed_numbers if ticket_number else {ticket.number for ticket in order.seats})
+    reason = called_off_reason(event.event.spec, order, lapsed_numbers) or LAPSED
+    return Fact(fact_kind, order.event, event.event.organizer, after, seat=ticket_number, reason=reason)
 
 
 def seat_winner(context: Context, after: Registration, reason: str) -> Fact:
     """Seat an entry that has won its draw. The order ends instead if all its tickets have lapsed."""
-    if readmit(context, after, SalesChannel.WAITLIST):
+    if readmit(context, after, SalesChannel.WAITLIST):  # a result is a refusal
         return context.fact(FactKind.REGISTRATION_CANCELLED, after, reason=LAPSED)
     return _seat_party(context, after, reason)
 
 
 def seat_or_waitlist(context: Context, after: Registration, reason: str) -> StepResult:
-    """Treat a readmitted order like a newcomer: it gets free seats that nobody waits for, or joins the end of
-    the waitlist."""
+    """Treat a readmitted order like a new one: it gets seats that nobody waits for, or joins the waitlist."""
     event = context.event_state
     if not can_seat(event, event.need_of(after.ticket_kinds())):
         after.seats = _with_next_price_steps(context, after)
@@ -174,15 +181,15 @@ def seat_or_waitlist(context: Context, after: Registration, reason: str) -> Step
 
 
 def _seat_party(context: Context, after: Registration, reason: str) -> Fact:
-    """Hold or confirm a registration whose tickets fit."""
+    """Hold or confirm an order whose tickets fit. Its add-ons compete for the seats that remain."""
     event = context.event_state
-    free = event.free_seats()
-    take_seats(free, event.need_of(after.ticket_kinds()))
-    after.seats = tuple(redecide_addons(context, after.seats, free))
+    free_seats = event.free_seats()
+    take_seats(free_seats, event.need_of(after.ticket_kinds()))
+    after.seats = tuple(redecide_addons(context, after.seats, free_seats))
     give_seats(event, after, context.now_ms)
     is_held = after.status is RegistrationStatus.HELD
-    kind = FactKind.REGISTRATION_HELD if is_held else FactKind.REGISTRATION_CONFIRMED
-    return context.fact(kind, after, reason=reason)
+    fact_kind = FactKind.REGISTRATION_HELD if is_held else FactKind.REGISTRATION_CONFIRMED
+    return context.fact(fact_kind, after, reason=reason)
 
 
 def join_waitlist(context: Context, after: Registration, reason: str) -> Fact:
@@ -191,18 +198,18 @@ def join_waitlist(context: Context, after: Registration, reason: str) -> Fact:
     return context.fact(FactKind.REGISTRATION_WAITLISTED, after, reason=reason)
 
 
-def _with_next_price_steps(context: Context, registration: Registration) -> tuple[Ticket, ...]:
+def _with_next_price_steps(context: Context, order: Registration) -> tuple[Ticket, ...]:
     """Return the tickets, moving those of a sold-out price step (such as early bird) to the next step.
 
     Their prices do not change.
     """
     spec = context.event.spec
-    tickets = registration.tickets()
+    tickets = order.tickets()
     code = next((find_code(spec, ticket.code) for ticket in tickets if ticket.code is not UNSET), None)
-    keys = ticket_types_across_steps(
+    type_keys = ticket_types_across_steps(
         spec, [ticket.category for ticket in tickets], context.now_ms, context.event_state.free_seats(), code
     )
     moved_tickets = {
-        ticket.number: replace(ticket, category=key) for ticket, key in zip(tickets, keys, strict=True)
+        ticket.number: replace(ticket, category=key) for ticket, key in zip(tickets, type_keys, strict=True)
     }
-    return tuple(moved_tickets.get(ticket.number, ticket) for ticket in registration.seats)
+    return tuple(moved_tickets.get(ticket.number, ticket) for ticket in order.seats)

@@ -1,10 +1,8 @@
 """Rules that confirm, extend, release, expire and correct holds, which reserve seats until a deadline.
 
-A held registration has one deadline for all its tickets (`seats`). A confirmed registration has a deadline
-only while add-ons are held: the earliest of their deadlines. No hold outlasts its event.
-
-To prevent hoarding, unpaid tickets are limited per IP network and per mailbox, which an order records as its
-`origin`. A suspicious order is "provisional": it is held only briefly, until its contact confirms it by mail.
+For example, Ada's registration is `HELD` until she pays, with one deadline for all its tickets (`seats`). If
+she later adds a dinner, the registration stays `CONFIRMED` and only that add-on is held. `hold_deadline_ms`
+is then the earliest deadline of her add-ons. No hold outlasts its event: `hold_end_ms` applies that cap.
 
 Each rule returns a `StepResult`: a refusal, or the facts (state changes) of the accepted command.
 """
@@ -77,9 +75,10 @@ def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
 
 
 def ask_to_confirm(context: Context, registration: Registration) -> StepResult:
-    """Make an unpaid order provisional, if its contact can be asked to confirm it by mail.
+    """Make a suspicious unpaid registration provisional: it expires unless its contact confirms it by mail.
 
-    The hold is shortened to a day, or to the time that a bank transfer takes.
+    This counters the hoarding of seats from one IP network or mailbox (the `origin`). The hold is shortened
+    to a day, or to the time that a bank transfer takes.
     """
     if registration.origin is UNSET or not can_be_asked_to_confirm(registration):
         return accepted()
@@ -94,10 +93,10 @@ def ask_to_confirm(context: Context, registration: Registration) -> StepResult:
 
 
 def _verify_mailbox(context: Context, registration: Registration, mailbox: str) -> StepResult:
-    """Give a provisional order the usual payment terms after its contact has confirmed it by mail.
+    """Give a provisional registration the usual payment terms after its contact has confirmed it by mail.
 
-    The order then counts towards the confirming mailbox's limit of unpaid tickets. Otherwise one mailbox
-    could confirm any number of orders that were transferred to it.
+    The registration then counts towards the confirming mailbox's limit of unpaid tickets. Otherwise one
+    mailbox could confirm any number of registrations that were transferred to it.
     """
     origin = registration.origin
     if registration.status not in SEATED:
@@ -109,7 +108,7 @@ def _verify_mailbox(context: Context, registration: Registration, mailbox: str) 
         return refusal
     after = next_version(context, registration)
     after.origin = Origin(origin.network, mailbox, verified=True)
-    if (ttl_s := hold_s(context.event_state, after)) is None:
+    if (ttl_s := hold_s(context.event_state, after)) is None:  # nothing must be paid in advance
         after.status = RegistrationStatus.CONFIRMED
         # Recompute the deadline, which now depends only on held add-ons.
         after.set_tickets(after.seats)
@@ -145,8 +144,10 @@ def extend_hold(context: Context, body: ExtendHold) -> StepResult:
 
 
 def release_hold(context: Context, body: ReleaseHold) -> StepResult:
-    """Release a hold. If the organizer releases an overdue hold, it is marked as expired instead of
-    cancelled, so that a late payment can still reinstate it.
+    """Cancel a held registration.
+
+    If the organizer releases a hold in the grace period for a late bank transfer, the hold expires instead,
+    so that the payment can still reinstate it.
     """
     registration = find_registration(context, body.registration)
     if isinstance(registration, StepResult):
@@ -177,9 +178,11 @@ def _not_held(registration: Registration) -> StepResult:
 
 
 def expire_hold(context: Context, body: ExpireHold) -> StepResult:
-    """End a hold whose time is up, unless it continues as overdue or a checkout is still open.
+    """End a hold whose time is up, unless its money may still arrive.
 
-    Does nothing if that hold is no longer the current one.
+    `after` is prepared first, and is discarded if a late bank transfer gets a grace period or an online
+    checkout must be closed. Each new deadline raises `hold_number`, so a command for an older deadline does
+    nothing.
     """
     registration = context.event_state.registrations.get(body.registration)
     if (
@@ -193,26 +196,28 @@ def expire_hold(context: Context, body: ExpireHold) -> StepResult:
     if remaining_ms > 0:
         return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {remaining_ms} ms more")
     if registration.status is RegistrationStatus.HELD:
-        kind = FactKind.REGISTRATION_EXPIRED
+        fact_kind = FactKind.REGISTRATION_EXPIRED
         after = _expire_registration(context, registration)
     else:
-        kind = FactKind.ADDON_EXPIRED
+        fact_kind = FactKind.ADDON_EXPIRED
         after = _expire_addons(context, registration)
     payment = payment_of(after)
     if after.status in SEATED and len(after.active_tickets()) == len(registration.active_tickets()):
-        # Nothing expired: an unmatched bank payment may belong to the order, or it is nearly paid.
+        # Nothing expired: an unmatched bank payment may belong to the registration, or it is nearly paid.
         reason = PAYMENT_QUESTION if payment.questions else NEARLY_PAID
         return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=reason))
-    if grant_grace(context, overdue := next_version(context, registration)):
-        return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, overdue, reason=TRANSFER_OVERDUE))
+    if grant_grace(context, with_grace := next_version(context, registration)):
+        return accepted(
+            context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, with_grace, reason=TRANSFER_OVERDUE)
+        )
     # Keep the seats while the provider closes an online payment in progress (`payment.opened`).
     closing_ms = hold_end_ms(context.event_state, context.now_ms + limits.PAYMENT_CLOSING_S * 1000)
     if payment.opened is not UNSET and closing_ms > context.now_ms:
-        last_ms = payment.opened.closing_until_ms
-        if last_ms is UNSET or last_ms > context.now_ms:
+        closing_deadline_ms = payment.opened.closing_until_ms
+        if closing_deadline_ms is UNSET or closing_deadline_ms > context.now_ms:
             return hold_until_closed(context, registration, payment.opened, closing_ms)
         after.payment = replace(payment, opened=UNSET)  # closing timed out; allow a new checkout
-    return accepted(context.fact(kind, after))
+    return accepted(context.fact(fact_kind, after))
 
 
 def _expire_registration(context: Context, registration: Registration) -> Registration:
@@ -246,7 +251,12 @@ def _expire_addons(context: Context, registration: Registration) -> Registration
 
 
 def correct_hold(context: Context, body: CorrectHold) -> StepResult:
-    """Move a hold's deadlines earlier if they were set while the log's clock was wrongly ahead."""
+    """Move a hold's deadlines earlier if they were set while the log's clock was wrongly ahead.
+
+    For example, a 30-minute hold was made at 12:00 while the clock showed 14:00. Its last change now lies in
+    the future, and its deadline moves from 14:30 to 12:30. `body.ahead_ms` is the clock's error, or 0 if
+    unknown.
+    """
     registration = context.event_state.registrations.get(body.registration)
     if (
         registration is None
@@ -258,7 +268,8 @@ def correct_hold(context: Context, body: CorrectHold) -> StepResult:
     hold_duration_s = hold_s(context.event_state, registration)
 
     def corrected_ms(deadline_ms: int) -> int:
-        if hold_duration_s is not None and deadline_ms == context.event.spec.ends_ms():  # capped by the end
+        # If the event's end cut the hold short, restore its full length before shifting it.
+        if hold_duration_s is not None and deadline_ms == context.event.spec.ends_ms():
             deadline_ms = max(deadline_ms, registration.changed_ms + hold_duration_s * 1000)
         shift_ms = max(body.ahead_ms, registration.changed_ms - context.now_ms)
         return hold_end_ms(context.event_state, max(context.now_ms, deadline_ms - shift_ms))

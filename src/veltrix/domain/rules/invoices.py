@@ -1,13 +1,13 @@
 """Rules for issuing the invoice of an order and for keeping it correct.
 
-An order is everything that one buyer is charged for. After a ticket transfer or a booking of several
-occurrences it spans several registrations, and its invoices are stored on one of them, the billing
-registration. In this module, `order` is an order id and `after` is the new version of that registration.
+The buyer requests the first invoice, when registering (`invoice_wish`) or later. An invoice is never edited.
+If Ada has invoice 1 for two tickets and cancels one, credit note 2 cancels that invoice, and invoice 3 shows
+what she is charged now. Invoice 3 is then the open invoice.
 
-The buyer requests the first invoice, when registering (`invoice_wish`) or later. While all tickets are in the
-billing registration, every change to the charges also issues a credit note, and usually a new invoice. An
-invoice that includes tickets of other registrations is corrected only by a command from
-`invoices/reconciler.py`, because those registrations may be owned by other processes.
+An order is everything that one buyer is charged for, and `order` is its id. After a ticket transfer or a
+booking of several dates, an order spans several registrations. Its documents are stored on one of them, the
+billing registration, whose new version is `after`. Other processes may own the other registrations, so such
+invoices are corrected only by a command from `invoices/reconciler.py`, which brings their lines along.
 """
 
 from __future__ import annotations
@@ -102,7 +102,13 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     after = next_version(context, registration)
     settle(context.event, after)
     draft = _Draft(
-        body.order or "", body.prefix, body.language, body.box, other_charges, due_ms, omitted_tickets
+        order=body.order or "",
+        prefix=body.prefix,
+        language=body.language,
+        recipient=body.box,
+        other_charges=other_charges,
+        others_due_ms=due_ms,
+        omitted_tickets=omitted_tickets,
     )
     _issue(context.event_state, after, context.now_ms, draft)
     if after.invoices == registration.invoices:
@@ -131,7 +137,8 @@ def _request_sample_invoice(context: Context, registration: Registration, body: 
 def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | StepResult:
     """Return the billing registration, or a refusal.
 
-    A registrant must use the link of the order's buyer, who may have transferred the tickets since.
+    A registrant must use the link of the order's buyer, who may have transferred the tickets since. A link
+    carries a holder version (`holder`), which starts at 1 and rises with each transfer.
     """
     stored = context.event_state.registrations.get(body.registration)
     envelope = context.envelope
@@ -167,7 +174,7 @@ def _with_order(body: IssueInvoice, registration: Registration, *, is_correction
     )
 
 
-def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> None:
+def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: int) -> None:
     """Issue or correct the invoices of a fact's registration, so that they show what is charged now."""
     after = fact.registration
     if after is None or after.invoices is after.invoice_wish is UNSET:
@@ -183,7 +190,7 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
         lines, paid_minor = charged_to(order, event.event, after, last_document.language)
         # `cancels` marks a credit note, and `PAYMENT_REVERSED` the reversal of a wrongly recorded payment.
         is_outdated = amounts_of(() if last_document.cancels else last_document.lines) != amounts_of(lines)
-        is_reversed = (
+        shows_reversed_payment = (
             fact.reason == PAYMENT_REVERSED
             and not last_document.cancels
             and is_wrongly_marked_paid(last_document, paid_minor)
@@ -192,9 +199,10 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
         is_sale_undone = (
             fact.reason == PAYMENT_REVERSED or last_document.cancels or after.is_test
         ) and not total_of(lines)
-        if is_sale_undone and version >= Fix.REVERSAL_ONLY_CREDITS.since:
+        # An undone sale gets only a credit note. Older rules could add an invoice with a total of zero.
+        if is_sale_undone and rules_version >= Fix.REVERSAL_ONLY_CREDITS.since:
             _add_credit_note(event, after, draft, _local_date(event.event.spec, now_ms))
-        elif is_outdated or is_reversed:
+        elif is_outdated or shows_reversed_payment:
             _issue(event, after, now_ms, draft)
     _issue_requested(event, after, now_ms)
 
@@ -218,6 +226,7 @@ def _issue_requested(event: EventState, after: Registration, now_ms: int) -> Non
     if request.together or is_rebooked(after) or transferred_ticket_numbers(after):
         return
     lines, paid_minor = charged_to(order, event.event, after, request.language)
+    # A buyer who asked for a receipt gets it only once everything is paid.
     if total_of(lines) and not (request.receipt and paid_minor < total_of(lines)):
         _issue(event, after, now_ms, _Draft(order, request.prefix, request.language, request.box))
 
@@ -235,7 +244,7 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
     )
     if not lines or len(earlier_documents) >= limits.INVOICES_MAX:
         return
-    credited = earlier_documents[-1] if earlier_documents and earlier_documents[-1].cancels else None
+    credit_note = earlier_documents[-1] if earlier_documents and earlier_documents[-1].cancels else None
     paid_minor = charged.paid_minor + draft.other_charges.paid_minor
     due_ms = None
     if paid_minor < total_of(lines):
@@ -253,11 +262,11 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
         holder=_holder_of(after, order),
         paid_minor=paid_minor,
         due=UNSET if due_ms is None else _local_date(spec, due_ms),
-        about=UNSET if credited is None else credited.about,
+        about=UNSET if credit_note is None else credit_note.about,  # the number of the replaced invoice
         box=draft.recipient or _inherited_box(after, earlier_documents[-1]),
         version=after.version,
         others_paid_minor=draft.other_charges.paid_minor or UNSET,
-        partly=UNSET if credited is None else credited.partly,
+        partly=UNSET if credit_note is None else credit_note.partly,
         order=order,
         range=_number_range(event),
         refunded_dates=tuple(day.starts_local[:10] for day in refunded_days(spec, after)) or UNSET,
@@ -283,6 +292,7 @@ def _add_credit_note(event: EventState, after: Registration, draft: _Draft, date
         box=_inherited_box(after, invoice),
         received=UNSET,
         version=after.version,
+        # Rules 10 split an invoice at a ticket transfer, and `received` marks the new holder's part.
         partly=invoice.received is True or lines != invoice.lines or UNSET,
         order=draft.order,
         range=_number_range(event),
@@ -291,6 +301,7 @@ def _add_credit_note(event: EventState, after: Registration, draft: _Draft, date
 
 
 def _next_number(event: EventState, after: Registration) -> int:
+    """Return the next document number. The event's counter lacks the documents just added to `after`."""
     return max(event.counters.last_invoice, after.invoices[-1].number if after.invoices else 0) + 1
 
 
@@ -340,6 +351,7 @@ def _with_service_days(
     def day_of(line: InvoiceLine, default: str) -> str:
         """Return the earlier date of a cancellation fee (`line.kept`), or else the default."""
         ticket_number = line.seats[0]
+        # `line.event` is unset on the billing registration's own lines and on those of old invoices.
         return (
             line.kept
             and earlier_days.get((ticket_number, line.event), earlier_days.get((ticket_number, UNSET)))
@@ -349,6 +361,7 @@ def _with_service_days(
         days = [day_of(line, line.day or service_period[0].partition("T")[0]) for line in lines]
         dated = tuple(replace(line, day=day) for line, day in zip(lines, days, strict=True))
         return dated, min(days), max(days)
+    # If only cancellation fees remain, the invoice keeps its earlier service period.
     if earlier_documents and lines and all(line.kept for line in lines):
         return (
             lines,

@@ -2,10 +2,11 @@
 
 One payment can change several registrations. For example, Ada orders two €20 tickets and transfers one to
 Bob, who gets a registration of his own. When her €40 arrive, €20 are credited to her registration, and €20
-are forwarded to his.
+are forwarded to his in a following step (`then`).
 
-An unmatched payment (`question` in stored data) is a bank statement line that the organizer still has to
-assign. `practice` means test mode, and `after` is the new version of the registration.
+Each rule edits `after`, the registration's next version. Its `payment` field is only a summary with the
+method and the total paid. The individual payments are in its `account`, of which `books` is a working copy,
+and `settle` allocates them to the tickets.
 """
 
 from __future__ import annotations
@@ -51,7 +52,8 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     """Record an incoming payment, and confirm the tickets that it pays for.
 
     Any excess over the amount due first pays for tickets that were transferred from this registration. The
-    remainder is owed back to the payer. A real payment turns a test-mode registration into a real one.
+    remainder is owed back to the payer. A payment that is not simulated (`practice`) turns a test-mode
+    registration into a real one.
     """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, StepResult):
@@ -61,27 +63,28 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
         drop_test_mode_money(context, after)
     if refusal := payment_mode_refusal(after, practice=body.practice is True) or _limit_refusal(after, body):
         return refusal
-    payment = _build_payment(context, body, after)
+    received = _build_payment(context, body, after)
     # An online payment is not forwarded to tickets that its checkout did not include.
-    excluded = excluded_tickets(after, body)
-    forwarded_minor = forwardable_minor(context, after, body.amount_minor, excluded)
+    excluded_numbers = excluded_tickets(after, body)
+    forwarded_minor = forwardable_minor(context, after, body.amount_minor, excluded_numbers)
     after.external_ref = body.reference or after.external_ref
+    # `question` is the id of what this payment resolves: an unmatched line of a bank statement, or the
+    # online checkout in progress (`opened`).
     after.payment = _without_question(payment_of(after), body.question or "")
-    # For an online payment, `question` names the checkout (`opened`) that it completes.
     if after.payment.opened is not UNSET and after.payment.opened.id == body.question:
         after.payment = replace(after.payment, opened=UNSET)
-    own_share = replace_fields(payment, arrived_minor=body.amount_minor - forwarded_minor)
-    kind, reason = _credit(context, body, after, own_share, body.person)
+    own_share = replace_fields(received, arrived_minor=body.amount_minor - forwarded_minor)
+    fact_kind, reason = _credit(context, body, after, own_share, body.person)
     # Two cases have a reason of their own: a single mail announces the payment for several dates of a series
     # (`moved`), or the whole amount is forwarded.
-    if kind is FactKind.REGISTRATION_PAYMENT_RECORDED and (
+    if fact_kind is FactKind.REGISTRATION_PAYMENT_RECORDED and (
         body.moved or forwarded_minor == body.amount_minor > 0
     ):
         reason = DATE_CHANGED if body.moved else PAID_AFTER_TRANSFER
-    remainder = replace_fields(payment, arrived_minor=forwarded_minor)
-    next_step = partial(_forward, context, body, remainder, excluded) if forwarded_minor else None
+    remainder = replace_fields(received, arrived_minor=forwarded_minor)
+    next_step = partial(_forward, context, body, remainder, excluded_numbers) if forwarded_minor else None
     return tag_with_device(
-        body.device, StepResult([context.fact(kind, after, reason=reason)], then=next_step)
+        body.device, StepResult([context.fact(fact_kind, after, reason=reason)], then=next_step)
     )
 
 
@@ -103,16 +106,24 @@ def _build_payment(context: Context, body: RecordPayment, registration: Registra
     new_payment_id = body.payment or (body.reference if is_checkout else payment_id(context.envelope.id))
     payer = body.payer or _payer(registration, source, body.reference)
     return ReceivedPayment(
-        new_payment_id, payer, source, body.reference, context.now_ms, body.day or "", body.amount_minor
+        new_payment_id,
+        payer,
+        source,
+        body.reference,
+        at_ms=context.now_ms,
+        day=body.day or "",
+        arrived_minor=body.amount_minor,
     )
 
 
 def _payer(registration: Registration, source: MoneySource, reference: str) -> str:
-    """Return the id of the order whose buyer made a payment.
+    """Return who made a payment, as an order id.
+
+    Each successive holder of the tickets has their own order.
 
     An online payment belongs to the order that began the checkout, and a payment at the door to the current
-    holder's order. Other payments belong to the order named by the payment reference, or else to the first
-    order with an amount due, or else to the most recent payer.
+    holder's order (`books.order`). Other payments belong to the order named by the payment reference, or else
+    to the first order with an amount due, or else to the most recent payer.
     """
     books = bookkeeper_of(registration)
     checkout = payment_of(registration).opened
@@ -145,6 +156,7 @@ def _credit(
         after.payment = replace(payment_of(after), practice=True)
     settlement = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED)
     if context.event.status is not EventStatus.CANCELLED:
+        # The organizer's waiver of the unpaid rest does not extend to transferred tickets.
         if body.accept_less and after.id == body.registration:
             waive_shortfall(after)
         settlement = settle_payment(context, after, share.arrived_minor, person)
@@ -191,13 +203,14 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
         return registration
     after = next_version(context, registration)
     books = bookkeeper_of(after)
-    newest_first = [
+    candidates = [
         payment for payment in reversed(books.payments.values()) if body.payment in (UNSET, payment.id)
     ]
-    newest_first.sort(key=lambda payment: not body.reference or payment.reference != body.reference)
+    candidates.sort(key=lambda payment: not body.reference or payment.reference != body.reference)
+    # A position is a part of a payment with one use, such as the €20 that pay for ticket 1.
     available = books.refundable()
     positions = [
-        position for payment in newest_first for position in available if position.payment == payment.id
+        position for payment in candidates for position in available if position.payment == payment.id
     ]
     parts = books.withdraw(body.amount_minor, positions)
     if body.amount_minor <= 0 or sum(part.amount_minor for part in parts) < body.amount_minor:
@@ -214,12 +227,14 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
         waive_shortfall(after)
     settle(context.event, after, books)
     review_overdue_hold(context, after)
+    # If another mail has `announced` the reversal, `DATE_CHANGED` suppresses the usual one.
     reason = DATE_CHANGED if body.announced else PAYMENT_REVERSED
     fact = context.fact(FactKind.REGISTRATION_PAYMENT_RECORDED, after, reason=reason)
     return tag_with_device(body.device, accepted(fact))
 
 
 def _forget_unused_payments(books: Bookkeeper) -> None:
+    """Drop the payments that were reversed completely, unless funds or refunds still refer to them."""
     used = {position.payment for position in books.funds}
     used.update(part.payment for refund in books.refunds.values() for part in refund.parts)
     books.payments = {
@@ -233,48 +248,49 @@ def settle_account(context: Context, body: SettleAccount) -> StepResult:
     if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration)
-    before = after.account
+    old_account = after.account
     if body.test_payment:
         books = bookkeeper_of(after)
         books.test_payments += (body.test_payment,)
         after.account = books.account()
     settle(context.event, after)
-    if after.account == before:
+    if after.account == old_account:
         return accepted()
     reason = TEST_PAYMENT if body.test_payment else ACCOUNT_SETTLED
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))
 
 
 def flag_unmatched_payment(context: Context, body: QuestionPayment) -> StepResult:
-    """Flag that an unmatched payment may belong to this registration, or clear the flag once resolved.
+    """Flag that an unmatched bank payment (a `question`) may belong to this registration, or clear the flag.
 
-    A repeated command has no effect. Only registrations with a hold deadline are flagged.
+    The flag keeps a hold from expiring until the organizer has assigned the payment, so only registrations
+    with a hold deadline are flagged. A repeated command has no effect.
     """
     detail = "only the organizer decides about payments"
     registration = find_for_bookkeeping(context, body.registration, detail)
     if isinstance(registration, StepResult):
         return registration
-    payment = payment_of(registration)
-    questions = payment.questions or ()
+    summary = payment_of(registration)
+    questions = summary.questions or ()
     if body.answered:
         if body.question not in questions:
             return accepted()
-        after = next_version(context, registration, payment=_without_question(payment, body.question))
+        after = next_version(context, registration, payment=_without_question(summary, body.question))
         if review_overdue_hold(context, after):
             return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after))
     else:
         is_full = len(questions) >= limits.PAYMENT_QUESTIONS_PER_REGISTRATION_MAX
         if registration.hold_deadline_ms is None or body.question in questions or is_full:
             return accepted()
-        payment = replace(payment, questions=(*questions, body.question))
-        after = next_version(context, registration, payment=payment)
+        summary = replace(summary, questions=(*questions, body.question))
+        after = next_version(context, registration, payment=summary)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=PAYMENT_QUESTION))
 
 
-def _without_question(payment: Payment, question_id: str) -> Payment:
-    questions = payment.questions or ()
+def _without_question(summary: Payment, question_id: str) -> Payment:
+    questions = summary.questions or ()
     if question_id not in questions:
-        return payment
+        return summary
     return replace(
-        payment, questions=tuple(question for question in questions if question != question_id) or UNSET
+        summary, questions=tuple(question for question in questions if question != question_id) or UNSET
     )

@@ -1,16 +1,15 @@
-"""Rules for moving a registration to another occurrence of a series.
+"""Rules for moving a registration to another occurrence (date) of a repeating event.
 
-The two occurrences may be owned by different processes, so a background job takes three steps. It first holds
-seats at the new occurrence. `LeaveOccurrence` then cancels the old tickets and moves their prices and
-payments into a `Handover`, which `JoinOccurrence` applies to the new tickets. Fees and refunds stay with the
-old registration, which remains part of the same order.
+Suppose that Ada moves her paid €50 ticket from Monday to Friday. Different processes may own the two
+occurrences, so a background job takes three steps:
 
-Each rule edits `after`, the registration's next version, whose `seats` are its tickets. Money is edited in
-`books`, a working copy of its account, and `settle` recomputes the account from the tickets and the books:
+1. It holds a seat on Friday in a new registration.
+2. `leave_occurrence` cancels Monday's ticket, and puts its price and Ada's €50 into a `Handover`.
+3. `join_occurrence` applies the handover to Friday's ticket, which is then paid.
 
-- `books.charges` says who owes what. Its key, a `Claim`, is a ticket number, an order and a purpose (`Pot`).
-- `books.funds` says what each payment is used for, by `Position`. After a cancellation, a €50 payment may
-  have €10 in `Pot.FEE` and €40 in `Pot.OWED`, which is owed back to the payer.
+Earlier fees and refunds stay with Monday's registration. Each rule edits `after`, the registration's next
+version, whose `seats` are its tickets. Money is edited in `books`, a working copy of the registration's
+account, which `settle` reconciles with the tickets and stores.
 """
 
 from __future__ import annotations
@@ -57,6 +56,7 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
         _release_refunded_buyers(after)
     hand_over_tickets(event, after, body.to, body.seats)
     if context.has(Fix.REBOOKING_KEEPS_TERMS):
+        # A `rebooked` ticket still counts as a use of its access code at this occurrence.
         after.seats = tuple(
             replace(ticket, rebooked=True) if ticket.active and not ticket.addon else ticket
             for ticket in after.seats
@@ -67,7 +67,11 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
 
 
 def _release_refunded_buyers(after: Registration) -> None:
-    """Forget previous holders' prices that were refunded, so that the current holder is charged instead."""
+    """Forget previous holders' prices that were refunded, so that the current holder is charged instead.
+
+    For example, Ada gave her ticket to Ben, and was refunded when the occurrence was cancelled. If Ben
+    rebooks, he must pay, not Ada.
+    """
     if after.account is UNSET:
         return
     books = bookkeeper_of(after)
@@ -100,15 +104,17 @@ def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Seque
 
 
 def _recharge_tickets(event: Event, after: Registration, books: Bookkeeper, numbers: Collection[int]) -> None:
-    """Charge the tickets of a cancelled occurrence again and reapply their money, unless it is being
-    refunded.
+    """Restore the prices that an occurrence's cancellation removed, so that they can be handed over.
+
+    The tickets' money pays those prices again, unless its refund is already being sent. In the books, a
+    `Claim` identifies a charge, a `Position` a part of a payment, and their `Pot` says what the money is for.
     """
     for ticket in after.seats:
         if ticket.number not in numbers or not ticket.has_place or after.status not in SEATED:
             continue
         ticket_type = event.spec.ticket_type(ticket.category)
         books.rates.setdefault(ticket.number, (ticket.category, rates_of(ticket_type)))
-        if ticket.kept_minor is not UNSET:
+        if ticket.kept_minor is not UNSET:  # a cancellation fee was decided, even if it is zero
             _undo_refund_decision(books, ticket)
         charged_minor = sum(books.charges[claim] for claim in _price_claims(books, ticket))
         books.raise_price(ticket.number, ticket.price_minor - charged_minor)
@@ -133,15 +139,19 @@ def _price_claims(books: Bookkeeper, ticket: Ticket) -> list[Claim]:
 
 
 def _undo_refund_decision(books: Bookkeeper, ticket: Ticket) -> None:
-    """Reallocate the ticket's cancellation fee and pending refund to its price."""
+    """Reallocate the ticket's cancellation fee and pending refund to its price.
+
+    For example, €10 in `Pot.FEE` and €40 in `Pot.OWED` (to be refunded) become €50 in `Pot.PRICE`. Fees
+    beyond the cancellation fee, such as for an earlier downgrade, stay fees.
+    """
     uncovered_minor = ticket.price_minor
-    fee_minor = ticket.kept_minor or 0
+    fee_left_minor = ticket.kept_minor or 0
     for position, amount_minor in list(books.funds.items()):
         if position.seat == ticket.number and position.pot in (Pot.FEE, Pot.OWED):
             part_minor = min(
-                amount_minor, uncovered_minor, fee_minor if position.pot is Pot.FEE else uncovered_minor
+                amount_minor, uncovered_minor, fee_left_minor if position.pot is Pot.FEE else uncovered_minor
             )
-            fee_minor -= part_minor if position.pot is Pot.FEE else 0
+            fee_left_minor -= part_minor if position.pot is Pot.FEE else 0
             uncovered_minor -= part_minor
             books.move(position, position._replace(pot=Pot.PRICE, refund=""), part_minor)
             books.charge(Claim(ticket.number, position.order, Pot.PRICE), part_minor)
@@ -150,7 +160,8 @@ def _undo_refund_decision(books: Bookkeeper, ticket: Ticket) -> None:
 def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
     """Apply the old tickets' prices, terms and payments to the new registration, whatever its status.
 
-    This ends the rebooking job's temporary hold: the registration is confirmed, or gets a normal payment
+    This ends the job's temporary hold. The registration is confirmed if the old one was (`body.confirm`) or
+    if nothing must be paid in advance. Otherwise, clearing `booking` turns the hold into a normal payment
     hold.
     """
     registration = find_for_payment(context, body.registration)
@@ -185,6 +196,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
     elif is_held:
         kind, after.booking = FactKind.REGISTRATION_HELD, UNSET
     elif moved_minor := sum(funds.amount_minor for funds in handover.funds):
+        # The hold has ended meanwhile, so the money is treated like a late payment.
         kind, reason = settle_payment(context, after, moved_minor, body.person)
     settle(event, after)
     if kind is FactKind.REGISTRATION_PAYMENT_RECORDED:
@@ -193,6 +205,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
 
 
 def _joined_ticket(ticket: Ticket, body: JoinOccurrence) -> Ticket:
+    """Give a new ticket the price, payment arrangement and discount of the old ticket that it replaces."""
     if ticket.number not in body.seats:
         return ticket
     index = body.seats.index(ticket.number)
@@ -210,15 +223,18 @@ def _joined_ticket(ticket: Ticket, body: JoinOccurrence) -> Ticket:
 
 
 def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
-    """Return whether the handover matches this registration. Its `seat` fields are positions, from 1."""
+    """Return whether the handover matches this registration. Its `seat` fields index the tickets from 1."""
     handover = body.handover
-    count = len(body.seats)
-    payments = {payment.id for payment in handover.payments}
+    ticket_count = len(body.seats)
+    payment_ids = {payment.id for payment in handover.payments}
     return (
         handover.to == registration.id
         and bool(handover.buyers)
-        and count == len(handover.prices_minor) == len(set(body.seats)) == len(body.discounts or body.seats)
+        and ticket_count
+        == len(handover.prices_minor)
+        == len(set(body.seats))
+        == len(body.discounts or body.seats)
         and set(body.seats) <= {ticket.number for ticket in registration.seats}
-        and all(1 <= charge.seat <= count and charge.amount_minor > 0 for charge in handover.charges)
-        and all(1 <= funds.seat <= count and funds.payment in payments for funds in handover.funds)
+        and all(1 <= charge.seat <= ticket_count and charge.amount_minor > 0 for charge in handover.charges)
+        and all(1 <= funds.seat <= ticket_count and funds.payment in payment_ids for funds in handover.funds)
     )

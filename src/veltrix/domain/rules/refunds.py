@@ -1,13 +1,16 @@
 """Rules for deciding how much is refunded, for tracking each refund, and for chargebacks.
 
-A registration's account allocates every received amount to a `Pot`: it pays a ticket's `PRICE` or a
-cancellation `FEE`, awaits the organizer's decision (`UNDECIDED`), is `OWED` to the payer, or is being
-refunded (`SENDING`). A `Position` identifies such an amount by payment, pot and ticket number (`seat`).
+Every cent that a registration has received is in a `Pot`, which says what the money is for. For example:
 
-Refunds by payment provider, bank file and cash share one life cycle: owed, sending, sent. If a refund fails,
-even after it was sent, the money is owed again until the organizer acts. The functions modify `after`, the
-new version of the registration, whose `seats` field holds the tickets. `settle` recomputes its account from
-the tickets, and so runs before amounts are read and after each change.
+1. Ada pays €50 for a ticket. The money is in `PRICE`.
+2. The organizer cancels the ticket, and the terms promise 80%. Now €40 are `OWED` and €10 `UNDECIDED`.
+3. `decide_refund` keeps the €10 as a `FEE`, or makes them `OWED` too.
+4. `begin_refund` moves the owed money to `SENDING`, before a provider or bank is asked to send it.
+5. `end_refund` removes that money. If the refund fails, even later, the money is `OWED` again.
+
+The rules modify `after`, the registration's next version, whose `seats` are its tickets. `books` is a working
+copy of its account: `books.funds` has an amount for each `Position`, that is, each payment, pot and ticket
+number (`seat`). `settle` recomputes the account from the tickets' prices and fees.
 """
 
 from __future__ import annotations
@@ -94,20 +97,20 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
     event = context.event
     after = next_version(context, registration)
     settle(event, after)
-    is_cancelled = event.status is EventStatus.CANCELLED
+    is_event_cancelled = event.status is EventStatus.CANCELLED
     # For a cancelled event, a refund can be limited to the days since `from_day` or to `unused` tickets.
-    if body.from_day is not UNSET and not (is_cancelled and event.spec.day(body.from_day)):
+    if body.from_day is not UNSET and not (is_event_cancelled and event.spec.day(body.from_day)):
         return refused(Refusal.PAYMENT_REFUSED, f"{body.from_day!r} is no day of a cancelled event")
-    if body.unused and not is_cancelled:
+    if body.unused and not is_event_cancelled:
         return refused(Refusal.PAYMENT_REFUSED, "the event is not cancelled")
     # Older versions of the rules refund a cancelled event only in full.
-    if is_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):
+    if is_event_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):
         body = replace(body, percent=UNSET)
     tickets_before = after.seats
     paid_before = _paid_prices(after)
     apply_decision(event, after, body)
-    if is_cancelled and body.percent and (refunded := paid_before - _paid_prices(after)):
-        _retain_rest_of_prices(context, after, refunded)
+    if is_event_cancelled and body.percent and (refunded_by_ticket := paid_before - _paid_prices(after)):
+        _retain_rest_of_prices(context, after, refunded_by_ticket)
         settle(event, after)
     elif after.seats == tickets_before:
         return accepted()
@@ -174,13 +177,13 @@ def refund_day(context: Context, body: RefundDay) -> StepResult:
     settle(event, after)
     grant_paid_addons(context, after)
     settle(event, after)
-    payment = after.payment
-    assert payment is not UNSET, "only registrations with payment terms get reductions"
+    summary = after.payment
+    assert summary is not UNSET, "only registrations with payment terms get reductions"
     # The mail about the cancelled day announces this online refund, so it needs no mail of its own.
-    announced_minor = (payment.announced_minor or 0) + max(0, _owed_online_minor(after) - owed_before_minor)
+    announced_minor = (summary.announced_minor or 0) + max(0, _owed_online_minor(after) - owed_before_minor)
     after.payment = replace(
-        payment,
-        refunded_days=(*(payment.refunded_days or ()), body.day),
+        summary,
+        refunded_days=(*(summary.refunded_days or ()), body.day),
         announced_minor=announced_minor or UNSET,
     )
     review_overdue_hold(context, after)
@@ -220,7 +223,8 @@ def begin_refund(context: Context, body: BeginRefund) -> StepResult:
     if body.refund in books.refunds:
         return accepted()
     positions = [position for position in books.refundable() if position.payment in body.payments]
-    if body.owed_only:  # only the organizer asks a provider again for a refund that has failed
+    if body.owed_only:
+        # `position.refund` marks money whose refund has failed. Only the organizer asks a provider again.
         may_retry = body.source is not MoneySource.PROVIDER
         positions = [
             position
@@ -233,7 +237,13 @@ def begin_refund(context: Context, body: BeginRefund) -> StepResult:
     for part in parts:
         books.post(_sending_position(part, body.refund), part.amount_minor)
     books.refunds[body.refund] = Refund(
-        body.refund, RefundStatus.SENDING, body.source, body.reference, context.now_ms, "", parts
+        body.refund,
+        RefundStatus.SENDING,
+        body.source,
+        body.reference,
+        at_ms=context.now_ms,
+        day="",
+        parts=parts,
     )
     return _settle_and_accept(context, after, books, FactKind.REGISTRATION_CHANGED, REFUND_PROGRESS)
 
@@ -260,6 +270,8 @@ def end_refund(context: Context, body: EndRefund) -> StepResult:
     del books.refunds[refund.id]
     if body.status is not RefundStatus.CANCELLED:
         books.refunds[refund.id] = replace_fields(refund, status=body.status, at_ms=context.now_ms)
+    # `refund.status` is still the old status, and each part names the pot that it was taken from. Money
+    # that was not sent becomes owed, except that cancelling a refund leaves undecided money undecided.
     for part in refund.parts:
         if refund.status is RefundStatus.SENDING:
             books.post(_sending_position(part, refund.id), -part.amount_minor)
@@ -268,6 +280,7 @@ def end_refund(context: Context, body: EndRefund) -> StepResult:
         elif body.status is not RefundStatus.SENT:
             failed_refund_id = refund.id if body.status is RefundStatus.FAILED else part.refund
             books.post(position_of(part)._replace(pot=Pot.OWED, refund=failed_refund_id), part.amount_minor)
+    # The recorded reason selects the mail. A refund that another mail has `announced` needs none.
     if body.status is not RefundStatus.CANCELLED and _deduct_from_announced(after, books, refund):
         body = replace(body, announced=body.announced or body.status is RefundStatus.SENT)
     if body.status is RefundStatus.CANCELLED or (body.status is RefundStatus.FAILED and body.announced):
@@ -282,13 +295,13 @@ def _deduct_from_announced(after: Registration, books: Bookkeeper, refund: Refun
 
     Return whether the whole refund was announced.
     """
-    payment = after.payment
-    if payment is UNSET or not payment.announced_minor or refund.source is not MoneySource.PROVIDER:
+    summary = after.payment
+    if summary is UNSET or not summary.announced_minor or refund.source is not MoneySource.PROVIDER:
         return False
     if any(books.payments[part.payment].payer != books.order for part in refund.parts):
         return False
-    left_minor = payment.announced_minor - refund.amount_minor
-    after.payment = replace(payment, announced_minor=max(0, left_minor) or UNSET)
+    left_minor = summary.announced_minor - refund.amount_minor
+    after.payment = replace(summary, announced_minor=max(0, left_minor) or UNSET)
     return left_minor >= 0
 
 
@@ -351,6 +364,8 @@ def record_refund(context: Context, body: RecordRefund) -> StepResult:
         positions = [
             position for position in positions if position.payment in (body.payments or referenced_payments)
         ]
+    # The organizer may be recording the very refund that is being sent. It must not be taken a second
+    # time from the money that pays for prices and fees.
     if sending_minor := sum(minor for position, minor in books.funds.items() if position.pot is Pot.SENDING):
         positions = [position for position in positions if position.pot in (Pot.OWED, Pot.UNDECIDED)]
         available_minor = sum(books.funds[position] for position in positions)
@@ -389,24 +404,26 @@ def record_dispute(context: Context, body: RecordDispute) -> StepResult:
     books = bookkeeper_of(after)
     if body.payment not in books.payments or min(body.withdrawn_minor, body.offset_minor) < 0:
         return refused(Refusal.PAYMENT_REFUSED, f"this is no chargeback of payment {body.payment}")
+    # `withdrawn_minor` is the total that the bank took back. `offset_minor` is how much of that total is
+    # to be deducted from this registration's money.
     previous_dispute = books.disputes.get(body.payment, Dispute(body.payment))
-    parts = previous_dispute.parts
+    offset_parts = previous_dispute.parts
     # The offset has decreased: restore all of the earlier offset, and withdraw the new amount below.
     if body.offset_minor < previous_dispute.offset_minor:
-        charged = {ticket.number for ticket in after.seats if is_charged(after, ticket)}
-        for part in parts:
+        charged_numbers = {ticket.number for ticket in after.seats if is_charged(after, ticket)}
+        for part in offset_parts:
             books.post(position_of(part), part.amount_minor)
-            if part.pot is Pot.PRICE and part.seat in charged and is_cancelled_midway(context.event):
+            if part.pot is Pot.PRICE and part.seat in charged_numbers and is_cancelled_midway(context.event):
                 books.charge(position_of(part).claim, part.amount_minor)
-        _adjust_fees(after, parts, waive=False)
-        parts = ()
+        _adjust_fees(after, offset_parts, waive=False)
+        offset_parts = ()
     positions = [
         position
         for position in books.refundable()
         if position.payment == body.payment and (body.is_lost or position.pot in (Pot.OWED, Pot.UNDECIDED))
     ]
-    new_parts = books.withdraw(body.offset_minor - sum(part.amount_minor for part in parts), positions)
-    books.disputes[body.payment] = Dispute(body.payment, body.withdrawn_minor, parts + new_parts)
+    new_parts = books.withdraw(body.offset_minor - sum(part.amount_minor for part in offset_parts), positions)
+    books.disputes[body.payment] = Dispute(body.payment, body.withdrawn_minor, offset_parts + new_parts)
     if books.disputes[body.payment] == previous_dispute:
         return accepted()
     _adjust_fees(after, new_parts, waive=True)
@@ -420,7 +437,7 @@ def _adjust_fees(after: Registration, parts: Sequence[Funds], *, waive: bool) ->
         ticket = tickets[part.seat]
         if waive:
             ticket = with_lower_fee(ticket, part.amount_minor)
-        elif ticket.kept_minor is UNSET:
+        elif ticket.kept_minor is UNSET:  # there is no cancellation fee, so the fee was for a downgrade
             ticket = replace(
                 ticket, downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) + part.amount_minor
             )
@@ -431,6 +448,7 @@ def _adjust_fees(after: Registration, parts: Sequence[Funds], *, waive: bool) ->
 
 
 def _sent_reason(body: RecordRefund | EndRefund) -> str:
+    """Return the reason to record for a sent refund. Only `REFUND` causes the usual mail."""
     if body.after_restore:
         return AFTER_RESTORE
     return DATE_CHANGED if body.announced else REFUND
@@ -447,12 +465,14 @@ def _withdraw(
     body: RecordRefund | BeginRefund,
     positions: Sequence[Position],
 ) -> tuple[Funds, ...] | StepResult:
-    """Withdraw the money for a refund.
+    """Take a refund's money from `positions`, in order, and return the parts taken or a refusal.
 
-    A refunded fee is waived. A refunded price is due again, unless the organizer accepts less.
+    A refunded fee is waived. A refunded price is due again, unless the organizer accepts less or made the
+    refund in the provider's dashboard (`external`).
     """
     amount_minor = body.amount_minor
     if body.seat is not UNSET:
+        # Use the money that pays for other tickets last.
         positions = sorted(
             positions, key=lambda position: position.pot is Pot.PRICE and position.seat != body.seat
         )
@@ -490,9 +510,7 @@ def _lower_refunded_prices(after: Registration, parts: Sequence[Funds]) -> None:
 
 
 def _lower_price(after: Registration, number: int, parts: Sequence[Funds]) -> None:
-    """Lower this ticket's price by the refunded prices, even if the refunded payment was for another
-    ticket.
-    """
+    """Lower this ticket's price by the refunded prices, even if that money paid for another ticket."""
     refunded_minor = sum(part.amount_minor for part in parts if part.pot is Pot.PRICE)
     waived_minor = min(refunded_minor, max(0, after.total_minor() - after.spendable_minor()))
     after.set_tickets(
@@ -532,20 +550,25 @@ def _paid_prices(registration: Registration) -> Counter[int]:
 def _retain_rest_of_prices(context: Context, after: Registration, refunded: Collection[int]) -> None:
     """Retain the rest of the payers' money as a fee after a partial refund at a cancelled event.
 
-    If the refund terms promise more, the rest stays undecided, because a fee within the terms would refund
-    more than the organizer asked for.
+    For example, the organizer refunds €30 of a €50 ticket, and the other €20 become a fee. If the terms
+    promise €40, the €20 stay undecided instead: the highest allowed fee, €10, would refund more than the
+    organizer asked for. `refunded` holds ticket numbers.
     """
-    percent = cancellation_refund_percent(context.event.spec, after, context.now_ms) or 0
-    is_exact, paid = context.has(Fix.EXACT_PARTIAL_REFUND), _paid_prices(after)
+    promised_percent = cancellation_refund_percent(context.event.spec, after, context.now_ms) or 0
+    is_exact, paid_by_ticket = context.has(Fix.EXACT_PARTIAL_REFUND), _paid_prices(after)
     numbers = {*refunded, *_paid_by_same_payers(after, refunded)} if is_exact else refunded
     max_fees = {
-        ticket.number: ticket.price_minor - refund_minor(ticket.price_minor, percent, ticket.currency)
+        ticket.number: ticket.price_minor
+        - refund_minor(ticket.price_minor, promised_percent, ticket.currency)
         for ticket in after.seats
         if ticket.number in numbers and is_charged(after, ticket)
     }
-    fees = {number: paid[number] if is_exact else min(paid[number], max_fees[number]) for number in max_fees}
+    fees = {
+        number: paid_by_ticket[number] if is_exact else min(paid_by_ticket[number], max_fees[number])
+        for number in max_fees
+    }
     if sum(fees.values()) > sum(max_fees.values()):
-        fees = {number: 0 for number in fees if not paid[number]}
+        fees = {number: 0 for number in fees if not paid_by_ticket[number]}
     set_fees(after, fees)
 
 

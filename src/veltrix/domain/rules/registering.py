@@ -1,11 +1,12 @@
-"""The rule that decides a `Register` command.
+"""The rule that decides a `Register` command (`body`), a request for tickets.
 
-The new registration is confirmed, held for payment, waitlisted or refused, or it becomes an application for
-approval or an entry in a draw. Each `*_refusal` function returns a refusal, or None if its check passes.
+Suppose that Ada asks for two tickets, so `body.categories` holds two ticket type keys. The request first
+passes the `*_refusal` checks, each of which returns a refusal or None. If two seats are free, her
+registration is confirmed, or held until she pays; otherwise it is waitlisted. If the event selects its
+attendees, the registration becomes an application for approval or an entry in a draw (lottery) instead.
 
-Stored fields keep older names: `seats` holds tickets, `categories` ticket type keys, `spots` requested seats
-and `box` encrypted personal data. `device` is set for a box office sale, `visit` when a pass pays for the
-ticket, and `booking` when several occurrences of a series are bought together.
+Every outcome, even a refusal, is recorded as a fact with the new registration, whose `seats` are its tickets.
+`context.has(Fix.…)` guards later corrections, so that old commands replay with the same result.
 """
 
 from __future__ import annotations
@@ -98,16 +99,21 @@ def register(context: Context, body: Register) -> StepResult:
     decided = _register(context, body, applications)
     if decided.refusal is not None:
         return decided
-    cancelled = [next_version(context, order, status=RegistrationStatus.CANCELLED) for order in applications]
+    cancelled = [
+        next_version(context, application, status=RegistrationStatus.CANCELLED)
+        for application in applications
+    ]
     kind = FactKind.REGISTRATION_CANCELLED
     return accepted(
-        *decided.facts, *(context.fact(kind, order, reason=APPLICATION_REPLACED) for order in cancelled)
+        *decided.facts,
+        *(context.fact(kind, application, reason=APPLICATION_REPLACED) for application in cancelled),
     )
 
 
 def _register(context: Context, body: Register, replaced: Sequence[Registration]) -> StepResult:
     """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket."""
-    # A pass visit or a rebooked order (`body.order`) may use any price step that has free seats.
+    # A ticket that a multi-visit pass pays for (`visit`), or that is rebooked from another date (`order`),
+    # may use any price step, such as early bird or regular, that has free seats.
     if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
         type_keys = steps_with_room(context.event.spec, body.categories, context.event_state.free_seats())
         body = body if type_keys == body.categories else replace(body, categories=type_keys, prices=UNSET)
@@ -162,7 +168,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
 
 
 def _appointment_refusal(context: Context, registration: Registration) -> StepResult | None:
-    """Refuse a box office sale if a chosen appointment slot is full."""
+    """Refuse a sale by a box office `device` if a chosen appointment slot is full."""
     if context.has(Fix.UNIFORM_SALE_CHECKS) and any(
         ticket.slot and not ticket.has_place for ticket in registration.seats
     ):
@@ -214,14 +220,14 @@ def _enter_draw(context: Context, body: Register) -> StepResult:
     limits and is decided after the listed entries.
     """
     event = context.event_state
-    need = event.need_of(ticket_kinds(body))
+    needed_seats = event.need_of(ticket_kinds(body))
     is_late = event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN
-    status = RegistrationStatus.CONFIRMED if can_seat(event, need) else RegistrationStatus.WAITLISTED
+    status = RegistrationStatus.CONFIRMED if can_seat(event, needed_seats) else RegistrationStatus.WAITLISTED
     registration = _build_registration(context, body, status)  # so its add-ons show what is available
     refusal = _total_refusal(body, registration)
     if is_late:
         refusal = refusal or person_limit_refusal(context, body.person, len(body.categories))
-    if not could_ever_fit(event, need):
+    if not could_ever_fit(event, needed_seats):
         refusal = refusal or refused(Refusal.PARTY_TOO_LARGE, "the party is larger than the event")
     refusal = refusal or entries_refusal(context)
     if is_late:
@@ -230,7 +236,7 @@ def _enter_draw(context: Context, body: Register) -> StepResult:
         return _record_refusal(context, body, refusal)
     registration.status = RegistrationStatus.ENTERED if is_late else RegistrationStatus.UNVERIFIED
     # The entry's mailbox stays empty until its address is verified.
-    registration.entry = Entry("", context.arrival)
+    registration.entry = Entry(mailbox="", arrival=context.arrival)
     kind = FactKind.REGISTRATION_ENTERED if is_late else FactKind.REGISTRATION_UNVERIFIED
     return accepted(context.fact(kind, registration))
 
@@ -254,14 +260,12 @@ def _create_application(context: Context, body: Register, registration: Registra
 
 
 def _is_for_series(body: Register) -> bool:
-    """Whether the registration is part of a booking, or is paid with a pass."""
+    """Whether the registration is one of several dates bought together (a booking), or is paid by a pass."""
     return body.booking is not UNSET or body.visit is not UNSET
 
 
 def _price_step_refusal(context: Context, body: Register) -> StepResult | None:
-    """Refuse if the price step sold out during checkout, so that the buyer is asked again and not
-    waitlisted.
-    """
+    """Refuse if the price step sold out during checkout, so that the buyer can accept the next price."""
     if body.max_total_minor is UNSET:
         return None
     event = context.event_state
@@ -274,6 +278,7 @@ def _price_step_refusal(context: Context, body: Register) -> StepResult | None:
 
 
 def _total_refusal(body: Register, registration: Registration) -> StepResult | None:
+    """Refuse if the tickets now cost more than the total that the buyer was shown."""
     if body.max_total_minor is UNSET:
         return None
     total_minor = sum(ticket.price_minor for ticket in registration.seats if ticket.has_place)
@@ -340,7 +345,7 @@ def _new_registration(
         context.arrival,
         status,
         body.person,
-        body.box,
+        body.box,  # the encrypted personal data
         tickets,
         now_ms,
         now_ms,
@@ -381,18 +386,27 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
 def _apply_arrangement(
     context: Context, tickets: Sequence[Ticket], arrangement: Arrangement, stated_minor: int
 ) -> None:
-    """Reduce the prices by the amount that the organizer's special payment arrangement covers.
+    """Reduce the prices by what is not charged here, because the organizer has arranged it otherwise.
 
-    An amount that was paid elsewhere is recorded in full, even if it exceeds the prices.
+    `stated_minor` is the amount paid outside Veltrix. Take two €20 tickets and a stated €30. With
+    `PAY_LATER`, the tickets then cost €0 and €10. With `PAID_ELSEWHERE`, both cost nothing, and €15 are
+    recorded for each. The stated amount is recorded in full even if it exceeds the prices.
     """
-    covered = {ticket.number: ticket.price_minor for ticket in tickets}
-    covers_everything = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > sum(covered.values())
-    if stated_minor and covers_everything and any(covered.values()) and context.has(Fix.UNIFORM_SALE_CHECKS):
-        covered = split_proportionally(stated_minor, covered)
+    covered_by_ticket = {ticket.number: ticket.price_minor for ticket in tickets}
+    covers_everything = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > sum(
+        covered_by_ticket.values()
+    )
+    if (
+        stated_minor
+        and covers_everything
+        and any(covered_by_ticket.values())
+        and context.has(Fix.UNIFORM_SALE_CHECKS)
+    ):
+        covered_by_ticket = split_proportionally(stated_minor, covered_by_ticket)
     elif arrangement is Arrangement.PAY_LATER:
-        covered = dict(take_in_order(stated_minor, covered.items()))
+        covered_by_ticket = dict(take_in_order(stated_minor, covered_by_ticket.items()))
     for ticket in tickets:
-        ticket.arranged = Arranged(arrangement, covered.get(ticket.number, 0))
+        ticket.arranged = Arranged(arrangement, covered_by_ticket.get(ticket.number, 0))
         ticket.price_minor = 0 if covers_everything else ticket.price_minor - ticket.covered_minor
 
 
@@ -400,14 +414,14 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
     tickets: list[Ticket] = []
     chosen_prices = iter(body.prices or ())
     has_group = False
-    for number, key in enumerate(body.categories, context.event_state.next_seat):
-        ticket_type = context.event.spec.ticket_type(key)
+    for number, type_key in enumerate(body.categories, context.event_state.next_seat):
+        ticket_type = context.event.spec.ticket_type(type_key)
         assert ticket_type is not None, "an unknown category is refused"
         chosen_minor = next(chosen_prices, None)
         price_minor = price_with(None, ticket_type, chosen_minor) if body.visit is UNSET else 0
         if chosen_minor is not None and prices_are_already_paid(context, body):
             price_minor = chosen_minor
-        tickets.append(Ticket(number, key, price_minor, ticket_type.currency))
+        tickets.append(Ticket(number, type_key, price_minor, ticket_type.currency))
         # `admits` is the number of people per ticket: 0 for a donation, and more than 1 for a group.
         if not ticket_type.admits:
             tickets[-1].donation = True
@@ -441,6 +455,7 @@ def _new_payment(context: Context, body: Register) -> Payment | UnsetType:
     else:
         return UNSET
     spec = context.event.spec
+    # `lead_ms` moves the refund deadlines earlier, for example to count from a course's first date.
     promised = current_refund_terms(spec, body.lead_ms or 0)
     days = tuple(day.key for day in spec.coming_days(context.now_ms)) if spec.days else UNSET
     return Payment(
@@ -457,12 +472,15 @@ def _apply_discounts(
 ) -> None:
     """Lower the ticket prices to the discounted prices that `price_lines` computes.
 
-    Prices that the command states explicitly are kept, and tickets paid with a pass stay free.
+    A price that the organizer states as already paid is kept. Prices never rise, so tickets paid with a pass
+    stay free.
     """
-    attendees = [[ticket, *active_addons(registration, ticket.number)] for ticket in registration.tickets()]
+    tickets_with_addons = [
+        [ticket, *active_addons(registration, ticket.number)] for ticket in registration.tickets()
+    ]
     choices = [
         TicketChoice(ticket.category, tuple(addon.category for addon in addons), ticket.price_minor)
-        for ticket, *addons in attendees
+        for ticket, *addons in tickets_with_addons
     ]
     spec = context.event.spec
     applied_code = None
@@ -476,7 +494,9 @@ def _apply_discounts(
         dict(enumerate(body.prices)) if body.prices and prices_are_already_paid(context, body) else {}
     )
     uses_stated_prices = context.has(Fix.UNIFORM_SALE_CHECKS) and body.visit is UNSET
-    for ticket, line in zip((ticket for tickets in attendees for ticket in tickets), lines, strict=True):
+    for ticket, line in zip(
+        (ticket for tickets in tickets_with_addons for ticket in tickets), lines, strict=True
+    ):
         if code is not None and line.uses_code:
             ticket.code = code.hash
         list_minor = (spec.ticket_type(ticket.category) or line.category).price_minor
@@ -487,6 +507,7 @@ def _apply_discounts(
             )
             ticket.list_minor = list_minor if spec.prorated else UNSET
         else:
+            # Older rules and pass visits recognize a special price by its difference from the list price.
             keeps_price = not line.uses_code and ticket.price_minor != list_minor
         if not keeps_price:
             ticket.price_minor = min(ticket.price_minor, line.price_minor)

@@ -1,9 +1,12 @@
 """Confirms the tickets and add-ons that a registration's balance pays for.
 
-A hold reserves seats until a payment deadline. A payment first confirms the held tickets, and then the held
-add-ons one by one. A payment that arrives after the hold has expired reinstates the registration if its seats
-are still free. The functions modify `after`, the new version of the registration, whose `seats` field holds
-both tickets and add-ons.
+A hold reserves seats until a payment deadline. Suppose that a €50 ticket is held, and a €20 dinner has a hold
+of its own. A payment of €60 confirms the ticket, and the spare €10 count towards the dinner, which stays
+held. If the money arrives after the hold has expired, the ticket is reinstated, provided that its seat is
+still free.
+
+The balance, `spendable_minor()`, is the received money that may pay for prices and fees. The functions modify
+`after`, the registration's next version, whose `seats` field holds both tickets and add-ons.
 """
 
 from __future__ import annotations
@@ -44,16 +47,16 @@ def settle_payment(context: Context, after: Registration, amount_minor: int, per
     `person` is the hashed e-mail address of the contact for whom the payment was recorded.
     """
     settlement = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED)
-    free = context.event_state.free_seats()
+    free_seats = context.event_state.free_seats()
     if is_paid_hold(after):
         after.status = RegistrationStatus.CONFIRMED
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED)
     elif amount_minor > 0 and can_reinstate(context, after, person, after.spendable_minor()):
         _reinstate(context, after)
-        take_seats(free, context.event_state.need_of(after.ticket_kinds()))
+        take_seats(free_seats, context.event_state.need_of(after.ticket_kinds()))
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
     # Only incoming money can restore expired add-ons, which then take free seats.
-    grant_paid_addons(context, after, free if amount_minor > 0 else None)
+    grant_paid_addons(context, after, free_seats if amount_minor > 0 else None)
     return settlement
 
 
@@ -77,7 +80,7 @@ def is_paid_hold(registration: Registration) -> bool:
 
 
 def total_without_held_addons_minor(registration: Registration) -> int:
-    """Return the total price, including cancellation fees but excluding add-ons with their own hold."""
+    """Return the prices plus the cancellation fees (`kept_minor`), without held or waitlisted add-ons."""
     price_minor = sum(
         ticket.price_minor
         for ticket in registration.seats
@@ -87,21 +90,24 @@ def total_without_held_addons_minor(registration: Registration) -> int:
 
 
 def waive_shortfall(after: Registration) -> None:
-    """Waive the unpaid part of each price, starting with the last ticket, until the balance covers the
-    total.
+    """Lower the prices until the balance covers the total, because the organizer accepts a short payment.
+
+    The last ticket is reduced first: if €35 were paid for two €20 tickets, the second then costs €15.
     """
     if after.status not in SEATED and after.status is not RegistrationStatus.EXPIRED:
         return
-    # Sum up, by ticket number, the money that is booked as paying for that ticket.
-    paid = Counter[int]()
-    for funds in () if after.account is UNSET else after.account.funds:
-        if funds.pot is Pot.PRICE:
-            paid[funds.seat] += funds.amount_minor
+    # The account allocates each part of a payment to a ticket number (`seat`) and a purpose (`pot`).
+    paid_by_ticket = Counter[int]()
+    for allocation in () if after.account is UNSET else after.account.funds:
+        if allocation.pot is Pot.PRICE:
+            paid_by_ticket[allocation.seat] += allocation.amount_minor
     tickets = [ticket for ticket in reversed(after.seats) if ticket.has_place]
     shortfall_minor = (
         sum(ticket.price_minor for ticket in tickets) + after.kept_minor() - after.spendable_minor()
     )
-    unpaid = [(ticket.number, max(0, ticket.price_minor - paid[ticket.number])) for ticket in tickets]
+    unpaid = [
+        (ticket.number, max(0, ticket.price_minor - paid_by_ticket[ticket.number])) for ticket in tickets
+    ]
     waived = dict(take_in_order(shortfall_minor, unpaid))
     after.set_tickets(
         tuple(
@@ -142,16 +148,17 @@ def _reinstate(context: Context, after: Registration) -> None:
         # decided whether to refund that money, book it as newly arrived (`UNASSIGNED`), so that it can pay
         # for the tickets again. Ticket number 0 means no particular ticket.
         books = Bookkeeper(after.account)
-        tickets = {ticket.number for ticket in after.tickets()}
+        ticket_numbers = {ticket.number for ticket in after.tickets()}
         for part in after.account.undecided_of_previous_holders(
             {ticket.number for ticket in after.active_tickets()}
         ):
             position = position_of(part)
-            ticket_number = part.seat if part.seat in tickets else 0
+            ticket_number = part.seat if part.seat in ticket_numbers else 0
             books.move(position, position._replace(pot=Pot.UNASSIGNED, seat=ticket_number), part.amount_minor)
         after.account = books.account()
     after.status = RegistrationStatus.CONFIRMED
     readmit(context, after, SalesChannel.RESERVATION)
+    # Mark the add-ons as expired. `grant_paid_addons` restores those that are paid and still have room.
     items = (expired_addon(ticket) if ticket.active and ticket.addon else ticket for ticket in after.seats)
     after.seats = tuple(replace(ticket, kept_minor=UNSET) if ticket.active else ticket for ticket in items)
 
@@ -169,7 +176,7 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
         for index, ticket in enumerate(tickets):
             if ticket.addon is UNSET or ticket.price_minor > spare_minor:
                 continue
-            if ticket.held_until_ms is None:
+            if ticket.held_until_ms is None:  # not held, but it may have expired
                 if free is None or not _can_reinstate_addon(context, after, tickets, ticket, free):
                     continue
                 take_seats(free, context.event_state.need_of((ticket.kind,)))
@@ -179,20 +186,25 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
 
 
 def _can_reinstate_addon(
-    context: Context, order: Registration, tickets: list[Ticket], addon: Ticket, free: dict[str, int]
+    context: Context,
+    registration: Registration,
+    tickets: list[Ticket],
+    addon: Ticket,
+    free_seats: dict[str, int],
 ) -> bool:
+    """Whether an expired add-on still goes with its ticket, and has a free seat that nobody waits for."""
     if addon.addon is UNSET or addon.addon.status is not AddOnStatus.EXPIRED:
         return False
-    number = addon.addon.ticket
-    need = context.event_state.need_of((addon.kind,))
-    ticket = next(ticket for ticket in tickets if ticket.number == number)
-    other_addons = [ticket.kind for ticket in tickets if ticket.active and is_addon_to(ticket, number)]
+    parent_number = addon.addon.ticket
+    needed_seats = context.event_state.need_of((addon.kind,))
+    parent = next(ticket for ticket in tickets if ticket.number == parent_number)
+    other_kinds = [ticket.kind for ticket in tickets if ticket.active and is_addon_to(ticket, parent_number)]
     return (
-        ticket.active
-        and not has_lapsed(context, order, addon, SalesChannel.RESERVATION)
-        and addon_conflict(context, ticket.category, other_addons, addon.kind) is None
-        and has_room(free, need)
-        and not must_queue(context.event_state, need, free)
+        parent.active
+        and not has_lapsed(context, registration, addon, SalesChannel.RESERVATION)
+        and addon_conflict(context, parent.category, other_kinds, addon.kind) is None
+        and has_room(free_seats, needed_seats)
+        and not must_queue(context.event_state, needed_seats, free_seats)
     )
 
 

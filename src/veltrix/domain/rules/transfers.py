@@ -135,34 +135,38 @@ def _change_attendee(
 
 
 def _change_contact(context: Context, body: Transfer, registration: Registration) -> StepResult:
-    """Transfer the whole registration. Guests with their own address keep their tickets."""
+    """Transfer the whole registration. Guests with personal data (`box`) of their own keep their tickets."""
     after = _with_new_contact(context, body, registration)
-    contact_tickets = {ticket.number for ticket in registration.tickets() if ticket.box is None}
+    contact_ticket_numbers = {ticket.number for ticket in registration.tickets() if ticket.box is None}
     after.seats = tuple(
-        _with_next_holder(context, ticket) if ticket.number in contact_tickets else ticket
+        _with_next_holder(context, ticket) if ticket.number in contact_ticket_numbers else ticket
         for ticket in registration.seats
     )
     if body.person == registration.person:
         return accepted(_transfer_fact(context, body, registration, after))
+    # Mark the tickets that were cancelled earlier, which the new holder must not see.
     after.seats = tuple(
         ticket if ticket.active else replace(ticket, ended_before_transfer=True) for ticket in after.seats
     )
     if after.account is not UNSET:
         # The account has the charges and payments. Leave the old order with its buyer, and begin a new one.
         books = bookkeeper_of(after)
-        order = order_of_holder(after, after.holder)
+        new_order = order_of_holder(after, after.holder)
         former = FormerHolder(books.order, registration.holder, registration.person, registration.box)
         after.former_holders = (*(registration.former_holders or ()), former)
         books.buyers[books.order] = _keep_order_with_buyer(
-            body, registration, after, books, registration.seats, order
+            body, registration, after, books, registration.seats, new_order
         )
-        books.order = order
+        books.order = new_order
         settle(context.event, after, books)
     return accepted(_transfer_fact(context, body, registration, after))
 
 
 def _split_off(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> StepResult:
-    """Make a registration of its own from a ticket and its add-ons, with their prices and money."""
+    """Move a ticket and its add-ons, with their prices and money, to a new registration.
+
+    `received` is that new registration, and `remaining` the next version of the old one.
+    """
     tickets = [ticket, *active_addons(registration, ticket.number)]
     new_numbers = {
         ticket.number: number for number, ticket in enumerate(tickets, context.event_state.next_seat)
@@ -190,7 +194,9 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
         visit=registration.visit if context.has(Fix.TRANSFER_KEEPS_VISIT) else UNSET,
     )
     # A registration with this id may have been lost in a restore, so skip the holder versions it used.
-    received.holder, received.holder_skips = next_holder(0, UNSET, context.event_state.counters.holder_floor)
+    received.holder, received.holder_skips = next_holder(
+        holder=0, skips=UNSET, floor=context.event_state.counters.holder_floor
+    )
     received.set_tickets(
         tuple(
             _received_ticket(item, new_numbers[item.number], new_numbers[ticket.number]) for item in tickets
@@ -212,6 +218,7 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
 
 
 def _received_ticket(ticket: Ticket, new_number: int, parent_number: int) -> Ticket:
+    """Copy a ticket or add-on for the new registration, without its previous holder's data and fees."""
     addon = UNSET if ticket.addon is UNSET else replace(ticket.addon, ticket=parent_number)
     return replace(
         ticket,
@@ -241,12 +248,12 @@ def _keep_order_with_buyer(
     The charges for the transferred `tickets` move to `new_order` only if they are unpaid and not invoiced.
     """
     if not body.invoiced and not is_invoiced(before, books.order):
-        unpaid = {
+        unpaid_numbers = {
             claim.seat
             for claim, amount_minor in books.charges.items()
             if claim.pot is Pot.PRICE and books.paid_minor(claim) < amount_minor
         }
-        books.reassign(unpaid & {ticket.number for ticket in tickets}, new_order)
+        books.reassign(unpaid_numbers & {ticket.number for ticket in tickets}, new_order)
     if after.payment is not UNSET and (checkout := after.payment.opened) is not UNSET:
         after.payment = replace(after.payment, opened=replace(checkout, payer=checkout.payer or books.order))
     return Buyer(books.order, before.id, before.holder)
@@ -288,8 +295,8 @@ def _split_money(
 def _correct_address(context: Context, body: Transfer) -> StepResult:
     """Correct the contact's address, and replace the link and the codes that were sent to the wrong one.
 
-    A command with `follows` corrects a related or inactive registration. It skips the checks of status and
-    limits, because no link sent to the wrong address may stay valid.
+    `body.follows` is set when a correction is carried over to a related or inactive registration. It skips
+    the checks of status and limits, because no link sent to the wrong address may stay valid.
     """
     find = find_any_registration if body.follows else find_active_registration
     registration = find(context, body.registration)
@@ -309,6 +316,7 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
     after = _with_new_contact(context, body, registration)
     event = context.event_state
     entry = registration.entry
+    # A ticket lottery allows one entry per mailbox. Until its list is frozen, the entry follows the address.
     is_draw_open = event.event.has_pending_draw and event.event.draw is None
     if is_draw_open and entry and entry.listed and body.mailbox and body.mailbox != entry.mailbox:
         if body.mailbox in event.entries.mailboxes:
@@ -317,8 +325,8 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
     # Record that the new holder version belongs to the same person.
     after.corrected = (*(registration.corrected or ()), after.holder)
     needs_no_new_codes = body.follows and has_passed(context.event, context.now_ms)
-    mailed = [] if needs_no_new_codes else registration.mailed_tickets()
-    after.seats = tuple(_corrected_ticket(context, ticket, mailed) for ticket in registration.seats)
+    mailed_tickets = [] if needs_no_new_codes else registration.mailed_tickets()
+    after.seats = tuple(_corrected_ticket(context, ticket, mailed_tickets) for ticket in registration.seats)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=ADDRESS_CORRECTED)
     fact.previous = registration
     return accepted(fact)
@@ -335,10 +343,10 @@ def _correct_former_holder(context: Context, body: Transfer) -> StepResult:
     if all(former.order != body.order for former in former_holders):
         return refused(Refusal.UNKNOWN_REGISTRATION, f"no former holder has the order {body.order}")
     floor = _FORMER_HOLDER_VERSION_BASE + context.event_state.counters.holder_floor
-    holder = max(floor, *(former.holder for former in former_holders)) + 1
+    new_version = max(floor, *(former.holder for former in former_holders)) + 1
     after = next_version(context, registration)
     after.former_holders = tuple(
-        replace(former, holder=holder, person=body.person, box=body.box)
+        replace(former, holder=new_version, person=body.person, box=body.box)
         if former.order == body.order
         else former
         for former in former_holders
@@ -358,17 +366,24 @@ def _corrected_ticket(context: Context, ticket: Ticket, mailed: Sequence[Ticket]
         return _with_next_holder(context, ticket)
     if ticket in mailed:
         changed = with_new_code(context, ticket)
+        # Listing the version in `renewed` keeps the attendee's own link valid.
         return replace(changed, renewed=(*(ticket.renewed or ()), changed.holder))
     return ticket
 
 
 def with_new_code(context: Context, ticket: Ticket) -> Ticket:
     """Return the ticket with a new holder version, and thus a new code, for the same attendee."""
+    # Without `claimed`, the higher version would make a guest's ticket look transferred.
     claimed = ticket.box is not None and not ticket.is_transferred
     return replace(_with_next_holder(context, ticket), claimed=claimed or UNSET)
 
 
 def _with_next_holder(context: Context, ticket: Ticket) -> Ticket:
+    """Return the ticket with its next holder version.
+
+    After a restore from backup, versions jump to `holder_floor`, so that a version which was issued and lost
+    is not issued again. `holder_skips` records such jumps.
+    """
     holder, skips = next_holder(ticket.holder, ticket.holder_skips, context.event_state.counters.holder_floor)
     return replace(ticket, holder=holder, holder_skips=skips)
 

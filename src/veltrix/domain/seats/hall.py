@@ -1,5 +1,13 @@
 """The model of a seating plan (`Hall`), and the parser for its text format (see `docs/api/seating.md`).
 
+For example, with explanations on the right:
+
+    = Stalls          begins a section
+    [premium]         sets the pool of the following seats
+    A-C: 1-4 _ 5-8    three rows of eight seats, with an aisle in the middle
+    D: 1w 2c 3-8      a wheelchair space, its companion seat, and six ordinary seats
+    best B            the row that is preferred when seats are assigned
+
 Every seat belongs to a pool, the capacity from which ticket types are sold. Events store the plan as text, so
 parsing it differently would change replayed decisions and requires a new rules version.
 """
@@ -24,7 +32,7 @@ TABLE_MARK: Final = "#"
 
 _POOL: Final = re.compile(r"\[([a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?)\]")
 _ROW_NAME: Final = re.compile(r"#?\w[\w .]{0,15}")
-_NUMBERS: Final = re.compile(r"([0-9]{1,4})-([0-9]{1,4})(/2)?")
+_NUMBERS: Final = re.compile(r"([0-9]{1,4})-([0-9]{1,4})(/2)?")  # "1-7/2" means 1, 3, 5, 7
 _LETTERS: Final = re.compile(r"[A-Z]-[A-Z]|[a-z]-[a-z]")
 _SEATS: Final = re.compile(rf"(?P<numbers>{_NUMBERS.pattern}|[0-9]{{1,4}}[abAB]?)(?P<kind>[wcxWCX]?)")
 _DASH: Final = re.compile(" ?[-\N{EN DASH}] ?")
@@ -103,21 +111,21 @@ class Hall:
     def __init__(self, sections: Iterable[Section]) -> None:
         self.sections = tuple(sections)
         self.rows = [row for section in self.sections for row in section.rows]
-        self.tables = [index for index, row in enumerate(self.rows) if row.is_table]
+        self.tables = [row_index for row_index, row in enumerate(self.rows) if row.is_table]
         self.seats: dict[str, Seat] = {}
         """All seats by their key."""
         self.positions: dict[str, tuple[int, int]] = {}
         """Maps a seat's key to its row index and its position in that row."""
         self.capacities: dict[str, int] = {}
         self.for_sale: dict[str, dict[int, int]] = {}
-        """Maps a pool and a row index to a bit mask of the positions that are for sale."""
-        for index, row in enumerate(self.rows):
+        """Maps a pool and a row index to a bit mask of the positions for sale; bit 0 is the leftmost."""
+        for row_index, row in enumerate(self.rows):
             for position, seat in enumerate(row.cells):
                 if seat is not None:
                     key = seat.key
                     masks = self.for_sale.setdefault(seat.pool, {})
-                    self.seats[key], self.positions[key] = seat, (index, position)
-                    masks[index] = masks.get(index, 0) | seat.is_for_sale << position
+                    self.seats[key], self.positions[key] = seat, (row_index, position)
+                    masks[row_index] = masks.get(row_index, 0) | seat.is_for_sale << position
         for pool, masks in self.for_sale.items():
             self.capacities[pool] = sum(mask.bit_count() for mask in masks.values())
 
@@ -141,8 +149,9 @@ class Hall:
     @cached_property
     def includes_companions(self) -> bool:
         """Whether there are wheelchair spaces, and each has a companion seat."""
-        companions = sum(seat.kind is SeatKind.COMPANION for seat in self.seats.values())
-        return 0 < companions == self.capacities.get(WHEELCHAIR_POOL)
+        companion_count = sum(seat.kind is SeatKind.COMPANION for seat in self.seats.values())
+        # Only the spaces count as capacity, and the parser gives each companion seat a space of its own.
+        return 0 < companion_count == self.capacities.get(WHEELCHAIR_POOL)
 
     def groups(self, keys: Iterable[str]) -> list[list[Seat]]:
         """Group the given seats into runs that are adjacent or at one table.
@@ -150,16 +159,18 @@ class Hall:
         Unknown keys are ignored, and a companion seat between two seats does not break a run.
         """
         groups: list[list[Seat]] = []
-        last_index = last_position = -1
-        for (index, position), key in sorted(
+        last_row_index = last_position = -1
+        for (row_index, position), key in sorted(
             (self.positions[key], key) for key in keys if key in self.positions
         ):
-            row = self.rows[index]
+            row = self.rows[row_index]
             between = () if row.is_table else row.cells[last_position + 1 : position]
-            if index != last_index or not all(cell and cell.kind is SeatKind.COMPANION for cell in between):
+            if row_index != last_row_index or not all(
+                cell and cell.kind is SeatKind.COMPANION for cell in between
+            ):
                 groups.append([])
             groups[-1].append(self.seats[key])
-            last_index, last_position = index, position
+            last_row_index, last_position = row_index, position
         return groups
 
 
@@ -228,14 +239,14 @@ class _Parser:
         if line.startswith("=") and len(name := line[1:].strip()) <= limits.SECTION_NAME_MAX_CHARS:
             self._section = name
             self._rows.setdefault(name, {})
-        elif pool := _POOL.fullmatch(line.lower()):
-            self._pool = pool[1]
+        elif pool_match := _POOL.fullmatch(line.lower()):
+            self._pool = pool_match[1]
         elif ":" in line:
-            names, _, seats = _DASH.sub("-", line).partition(":")
-            for names_range in names.split(","):
+            row_names, _, seats_text = _DASH.sub("-", line).partition(":")
+            for names_range in row_names.split(","):
                 mark = TABLE_MARK if names_range.lstrip().startswith(TABLE_MARK) else ""
                 for name in _expand_range(names_range.strip().removeprefix(mark)):
-                    self._add_row(mark + name, seats)
+                    self._add_row(mark + name, seats_text)
         elif line.lower().startswith("best "):
             self._best_rows[self._section] = line.partition(" ")[2], self._line_number
             self._rows.setdefault(self._section, {})
@@ -244,11 +255,11 @@ class _Parser:
 
     def sections(self) -> Iterator[Section]:
         for name, rows in self._rows.items():
-            best, line = self._best_rows.get(name, (None, 0))
-            if best is not None and best not in rows:
-                raise HallError("hall_best", line, value=best)
+            best_row, line_number = self._best_rows.get(name, (None, 0))
+            if best_row is not None and best_row not in rows:
+                raise HallError("hall_best", line_number, value=best_row)
             if rows:
-                yield Section(name, tuple(rows.values()), best)
+                yield Section(name, tuple(rows.values()), best_row)
 
     def _add_row(self, name: str, seats: str) -> None:
         if not _ROW_NAME.fullmatch(name):
@@ -270,24 +281,25 @@ class _Parser:
                 raise HallError("hall_companion", self._line_number, name, seat.number)
             numbers.add(seat.number)
 
-    def _parse_cells(self, row: str, text: str) -> tuple[Seat | None, ...]:
+    def _parse_cells(self, row_name: str, text: str) -> tuple[Seat | None, ...]:
         cells: list[Seat | None] = []
         current_pool = self._pool
-        for word in text.replace(",", " ").split() or [""]:
+        for word in text.replace(",", " ").split() or [""]:  # the empty word makes an empty row an error
             if set(word) == {"_"}:
                 cells += [None] * len(word)
             elif pool_match := _POOL.fullmatch(word.lower()):
                 current_pool = pool_match[1]
-            elif seats := _SEATS.fullmatch(word):
-                kind = SeatKind(seats["kind"].lower())
+            elif seats_match := _SEATS.fullmatch(word):
+                kind = SeatKind(seats_match["kind"].lower())
                 pool = WHEELCHAIR_POOL if kind in WHEELCHAIR_KINDS else current_pool
                 cells += [
-                    Seat(self._section, row, number, pool, kind) for number in _expand_range(seats["numbers"])
+                    Seat(self._section, row_name, number, pool, kind)
+                    for number in _expand_range(seats_match["numbers"])
                 ]
             else:
-                raise HallError("hall_seats", self._line_number, row, word)
+                raise HallError("hall_seats", self._line_number, row_name, word)
             if len(cells) > limits.ROW_CELLS_MAX:
-                raise HallError("hall_long_row", self._line_number, row, limits.ROW_CELLS_MAX)
+                raise HallError("hall_long_row", self._line_number, row_name, limits.ROW_CELLS_MAX)
         return tuple(cells)
 
 

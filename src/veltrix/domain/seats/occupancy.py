@@ -45,14 +45,14 @@ class Occupancy:
         """A mask for each pool (price area) and row. Bit n is set if the seat at position n is free."""
         self._row_widths = [len(row.cells) for row in hall.rows]
         self._row_distances: list[int] = []  # each row's distance from the first row, as a cost
-        costs: list[int] = []  # each row's distance from the best row of its section
+        row_costs: list[int] = []  # each row's distance from the best row of its section
         for section_index, section in enumerate(hall.sections):
             best_row = next((index for index, row in enumerate(section.rows) if row.name == section.best), 0)
             for index in range(len(section.rows)):
-                self._row_distances.append(_ROW_COST * len(costs) + _SECTION_COST * section_index)
-                costs.append(_ROW_COST * abs(index - best_row))
+                self._row_distances.append(_ROW_COST * len(row_costs) + _SECTION_COST * section_index)
+                row_costs.append(_ROW_COST * abs(index - best_row))
         self._rows_by_cost = {
-            pool: sorted((costs[row], row) for row in rows) for pool, rows in self._free_masks.items()
+            pool: sorted((row_costs[row], row) for row in rows) for pool, rows in self._free_masks.items()
         }
         self.take(key for key in taken if key in hall.seats)
 
@@ -93,45 +93,45 @@ class Occupancy:
         """
         positions = self.hall.positions
         chosen = dict[int, str]()  # seat keys by ticket index
-        valid_requests = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in positions}
-        seated = [key for key in near if key in positions]
+        valid_requests = {index: wish for index, wish in enumerate(wishes) if wish and wish in positions}
+        existing_seats = [key for key in near if key in positions]
         groups = [group_id if group_ids.count(group_id) > 1 else None for group_id in group_ids]
-        batches = list(zip_longest(pools, groups))  # each ticket's (pool, group or None)
+        batch_per_ticket = list(zip_longest(pools, groups))  # each ticket's (pool, group or None)
         # Tickets with the same (pool, group) are seated together: wheelchair spaces first, then groups.
         for pool, group in sorted(
-            dict.fromkeys(batches), key=lambda batch: (batch[0] != WHEELCHAIR_POOL, batch[1] is None)
+            dict.fromkeys(batch_per_ticket), key=lambda batch: (batch[0] != WHEELCHAIR_POOL, batch[1] is None)
         ):
-            tickets = [ticket for ticket, batch in enumerate(batches) if batch == (pool, group)]
-            party = [*seated, *chosen.values()]  # the seats that this batch should adjoin
-            anchor = self._span(party) if party else None
-            if requested := {
-                ticket: valid_requests[ticket] for ticket in tickets if ticket in valid_requests
-            }:
+            # The indexes of this batch's tickets that still need a seat.
+            unseated = [index for index, batch in enumerate(batch_per_ticket) if batch == (pool, group)]
+            neighbours = [*existing_seats, *chosen.values()]  # the seats that this batch should adjoin
+            anchor = self._span(neighbours) if neighbours else None
+            if requested := {index: valid_requests[index] for index in unseated if index in valid_requests}:
                 # Grant all of the batch's requests or none. Either way, search near the requested seats.
                 anchor = self._span(list(requested.values()))
-                party = []
+                neighbours = []
                 available = {key for key in requested.values() if self.hall.offers(key, pool)} - self.taken
                 if len(available.difference(chosen.values())) == len(requested):
                     chosen.update(requested)
-                    party = list(requested.values())
-                    tickets = [ticket for ticket in tickets if ticket not in requested]
-            free = self._free_masks[pool].copy()
-            size = len(tickets)  # the longest run that may still be free
+                    neighbours = list(requested.values())
+                    unseated = [index for index in unseated if index not in requested]
+            free_by_row = self._free_masks[pool].copy()
+            max_size = len(unseated)  # the longest run that may still be free
             for row, position in (positions[key] for key in chosen.values() if self.hall.offers(key, pool)):
-                free[row] &= ~(1 << position)
+                free_by_row[row] &= ~(1 << position)
             # Prefer one table, then seats beside the party, then the cheapest runs, splitting if necessary.
-            while tickets:
-                if at_table := self._at_one_table(free, len(tickets), anchor):
-                    chosen.update(zip(tickets, at_table, strict=False))
+            while unseated:
+                if at_table := self._at_one_table(free_by_row, len(unseated), anchor):
+                    chosen.update(zip(unseated, at_table, strict=False))
                     break
-                if party and (beside := self._adjacent_run(free, party, len(tickets))):
+                if neighbours and (beside := self._adjacent_run(free_by_row, neighbours, len(unseated))):
                     anchor = beside
                 else:
-                    anchor, size = self._next_part(pool, free, len(tickets), size, anchor)
-                free[anchor.row] &= ~anchor.mask
+                    anchor, max_size = self._next_part(pool, free_by_row, len(unseated), max_size, anchor)
+                # `anchor` is now the chosen run, so the rest of the batch is seated near it.
+                free_by_row[anchor.row] &= ~anchor.mask
                 cells = self.hall.rows[anchor.row].cells[anchor.start : anchor.start + anchor.size]
-                chosen.update({tickets.pop(0): seat.key for seat in cells if seat})
-        return [chosen[ticket] for ticket in range(len(pools))]
+                chosen.update({unseated.pop(0): seat.key for seat in cells if seat})
+        return [chosen[index] for index in range(len(pools))]
 
     def _at_one_table(self, free: dict[int, int], size: int, anchor: _Run | None) -> list[str]:
         """Return the free seats of a table with room for `size` people, or an empty list.
@@ -174,7 +174,7 @@ class Occupancy:
     ) -> tuple[_Run, int]:
         """Return the seats for the next part of a party, and the largest size that fits.
 
-        The part is as large as possible, except that 3 + 2 is preferred to 4 + 1.
+        The part is as large as possible, except that 3 + 2 is preferred to 4 + 1, so that nobody sits alone.
         """
         rows = self._rows_by_cost[pool]
         middle = 0
@@ -184,6 +184,7 @@ class Occupancy:
             rows = sorted(
                 [(abs(distances[row] - anchor_distance), row) for row, mask in free.items() if mask]
             )
+            # Rows are centred, so an offset from the middle means the same in rows of any width.
             middle = 2 * anchor.start + anchor.size - self._row_widths[anchor.row]
         for size in range(min(party_size, max_size), 0, -1):
             run = self._cheapest_run(free, rows, middle, size)
@@ -222,7 +223,12 @@ class Occupancy:
 
 @lru_cache(maxsize=limits.ROW_SEARCHES_CACHED)
 def _cheapest_in_row(free: int, size: int, target: int) -> tuple[int, int] | None:
-    """The cost and the first position of a row's cheapest run. `target` is twice the ideal position."""
+    """Return the cost and the first position of a row's cheapest run, or None if no run fits.
+
+    `target` is twice the ideal first position, which may lie between two seats. For example, a pair in an
+    empty row of four would ideally start at 1, but would leave two single seats (cost 24). Starting at 0 is
+    one seat off (cost 2), and wins.
+    """
     starts = free  # after the loop, bit n is set if `size` seats are free from position n
     for shift in range(1, size):
         starts &= free >> shift
@@ -239,7 +245,8 @@ def _cheapest_in_row(free: int, size: int, target: int) -> tuple[int, int] | Non
     ):
         left = starts & mask & up_to_target
         right = starts & mask & ~up_to_target
-        for bits in (left, right & -right):  # the highest bit of each is the nearest start on its side
+        # The nearest starts are the highest bit of `left` and the lowest of `right`, which `x & -x` isolates.
+        for bits in (left, right & -right):
             if bits:
                 start = bits.bit_length() - 1
                 candidates.append((abs(2 * start - target) + _LONE_SEAT_COST * lone_seats, start))

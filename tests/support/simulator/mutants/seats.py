@@ -58,6 +58,6 @@ MUTANTS = (
         "a party is seated one by one",
         "a party sits together if it can",
         "sits apart without need",
-        Patch(_OCCUPANCY, "size = len(tickets)", "size = 1"),
+        Patch(_OCCUPANCY, "max_size = len(unseated)", "max_size = 1"),
     ),
 )

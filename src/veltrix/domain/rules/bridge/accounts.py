@@ -1,13 +1,13 @@
 """Derives an `Account` for a registration that was last changed by versions 1 to 10 of the business rules.
 
-An account lists the charges, the payments, and the funds that say what each part of a payment is for. For
-example, two €20 tickets and a €50 payment give two charges and three funds: €20 for each ticket's price
-(`Pot.PRICE`), and €10 to refund (`Pot.OWED`). Charges and payers are identified by order ids, and each
-successive holder of a registration has their own.
+Those rules stored only a summary, `registration.payment`, with lists of received (`money`) and refunded
+(`returned`) amounts. An account also says what each part of a payment is for. For example, two €20 tickets
+and a €50 payment give two charges and three `Funds`: €20 for each ticket's price (`Pot.PRICE`), and €10 to
+refund (`Pot.OWED`). Charges and payers are identified by order ids, and each successive holder of a
+registration has their own.
 
-The old rules stored only lists of received (`payment.money`) and refunded (`payment.returned`) amounts. Apart
-from VAT rates, the derived account depends only on the registration, so it agrees with the accounting journal
-that is converted from the same history.
+Apart from VAT rates, the derived account depends only on the registration, so it agrees with the accounting
+journal that is converted from the same history.
 """
 
 from __future__ import annotations
@@ -86,22 +86,23 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
                 )
             )
             total_minor += ticket.price_minor
-    payment = registration.payment
-    if payment is UNSET or not (payment.paid_minor or payment.returned):
+    summary = registration.payment
+    if summary is UNSET or not (summary.paid_minor or summary.returned):
         return Account(holder_order_id, tuple(charges))
-    if payment.returned or not payment.money or payment.paid_minor != total_minor:
+    if summary.returned or not summary.money or summary.paid_minor != total_minor:
         return None
-    money = payment.money[0]
-    if money.amount_minor != total_minor or money.of_giver:  # the "giver" is a previous holder
+    first_payment = summary.money[0]
+    # `of_giver` means that a previous holder paid.
+    if first_payment.amount_minor != total_minor or first_payment.of_giver:
         return None
-    received_id = _payment_id(registration, money)
+    received_id = _payment_id(registration, first_payment)
     received = ReceivedPayment(
         received_id,
         payer=holder_order_id,
-        source=money.source,
-        reference=money.reference,
-        at_ms=money.at_ms or 0,
-        day=money.day or "",
+        source=first_payment.source,
+        reference=first_payment.reference,
+        at_ms=first_payment.at_ms or 0,
+        day=first_payment.day or "",
         arrived_minor=total_minor,
     )
     funds = [
@@ -138,8 +139,8 @@ def open_account(spec: EventSpec, before: Registration, after: Registration) -> 
     """
     if before.account is not UNSET:
         return
-    payment = before.payment
-    has_money = payment is not UNSET and bool(payment.paid_minor or payment.returned)
+    summary = before.payment
+    has_money = summary is not UNSET and bool(summary.paid_minor or summary.returned)
     if not has_money and not before.has_price():
         return
     if after.account is UNSET:
@@ -165,8 +166,8 @@ def previous_order(registration: Registration) -> str:
     """
     if registration.from_booking is not UNSET and not _has_transferred_invoice(registration):
         return order_of_purchase(registration.from_booking)
-    is_first = registration.is_passed_on and not _has_transferred_invoice(registration)
-    return order_of_holder(registration, 1 if is_first else 0)
+    is_from_first_buyer = registration.is_passed_on and not _has_transferred_invoice(registration)
+    return order_of_holder(registration, 1 if is_from_first_buyer else 0)
 
 
 def is_first_buyer(registration: Registration, order: str) -> bool:
@@ -176,6 +177,7 @@ def is_first_buyer(registration: Registration, order: str) -> bool:
 
 
 def order_of_invoice(registration: Registration, invoice: Invoice) -> str:
+    """Return the id of the invoice's order. For old invoices, infer it from the booking or the holder."""
     if invoice.order is not UNSET:
         return invoice.order
     if registration.booking is not UNSET and any(line.day for line in invoice.lines):
@@ -211,6 +213,7 @@ def unrecorded_promises(spec: EventSpec, registration: Registration) -> dict[int
 
 
 def _payment_id(registration: Registration, money: Money) -> str:
+    """Return the provider payment's own id, or derive a reproducible one, since the old rules stored none."""
     if money.source is MoneySource.PROVIDER and is_id(PAYMENT, money.reference):
         return money.reference
     scope = registration.id[:_SHARED_ID_PREFIX_LENGTH]
@@ -235,12 +238,12 @@ def _sum_by_payment(registration: Registration, parts: Iterable[Money], total_mi
 def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]:
     """Add the payments and refunds to `books`, and return the unrefunded balance of each payment by id."""
     assert registration.payment is not UNSET, "the caller has checked it"
-    money = registration.payment.money or ()
-    returned = registration.payment.returned or ()
-    balances = _sum_by_payment(registration, money, registration.payment.paid_minor)
+    unrefunded_parts = registration.payment.money or ()
+    old_refunds = registration.payment.returned or ()
+    balances = _sum_by_payment(registration, unrefunded_parts, registration.payment.paid_minor)
     received = balances.copy()
     order = charged_order(registration)
-    for old_refund in returned:
+    for old_refund in old_refunds:
         refunded = _sum_by_payment(registration, old_refund.taken or (), old_refund.amount_minor)
         received += refunded
         derived_id = refund_id(
@@ -265,8 +268,8 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
         )
     all_parts = [
         _WITHOUT_SOURCE,
-        *(part for old_refund in returned for part in old_refund.taken or ()),
-        *money,
+        *(part for old_refund in old_refunds for part in old_refund.taken or ()),
+        *unrefunded_parts,
     ]
     for part in sorted(all_parts, key=lambda part: part.at_ms or 0):
         derived_id = _payment_id(registration, part)
@@ -286,29 +289,36 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
 
 
 def _split_excess(registration: Registration, balances: Counter[str]) -> tuple[Counter[str], Counter[str]]:
-    """Split the money that exceeds the charges, as the old rules did.
+    """Split the money that exceeds the charges into (undecided, owed) by payment id, as the old rules did.
 
-    Return two counters by payment id: amounts whose refund the organizer has yet to decide, and amounts owed.
+    For example, a paid €20 ticket was cancelled with a promised refund of €15. Those €15 are owed, and €5 are
+    undecided: the organizer may still keep or refund them.
     """
     excess_minor = max(0, balances.total() - methods.total_minor(registration))
+    # Start with the payments that the old rules would refund. `&` caps each amount at the payment's balance.
     excess = _sum_by_payment(registration, payers.going_back(registration), excess_minor) & balances
     # Take any remaining excess from the other balances, starting with the last payment.
     excess += Counter(
         dict(take_in_order(excess_minor - excess.total(), reversed((balances - excess).items())))
     )
-    promised_refunds = Counter[str]()
+    # Find what is refunded even if the organizer keeps as much of each price as is allowed.
+    must_refund = Counter[str]()
     if registration.status is not RegistrationStatus.EXPIRED:
         retainable = [_retainable_price_minor(ticket) for ticket in registration.seats]
-        promised_refunds = _sum_by_payment(registration, payers.shares(registration, retainable))
-    tickets_before_and_after = zip(registration.seats, refunds.with_rest_kept(registration, 0), strict=True)
+        must_refund = _sum_by_payment(registration, payers.shares(registration, retainable))
+    # Simulate the decision to keep the rest. The fees that it would add are the undecided total.
+    tickets_before_and_after = zip(
+        registration.seats, refunds.with_rest_kept(registration, promised=0), strict=True
+    )
     undecided_minor = sum(
         after.kept_minor or 0 for before, after in tickets_before_and_after if after is not before
     )
-    undecided = Counter(dict(take_in_order(undecided_minor, (excess - promised_refunds).items())))
+    undecided = Counter(dict(take_in_order(undecided_minor, (excess - must_refund).items())))
     return undecided, excess - undecided
 
 
 def _retainable_price_minor(ticket: Ticket) -> int:
+    """Return the most that the organizer may keep: the decided fee, or what was not promised back."""
     if ticket.passed_on is True:
         return 0
     if ticket.kept_minor is not UNSET:
@@ -329,6 +339,7 @@ def _allocate_payments(
     """
     tickets = {ticket.number: ticket for ticket in registration.seats}
     unpaid = Counter(books.charges)
+    # A claim identifies a charge. Add-ons that are still held for payment come last.
     claims = sorted(unpaid, key=lambda claim: (tickets[claim.seat].held_until_ms is not None, claim.seat))
 
     def pay(claim: Claim, available: list[tuple[str, int]]) -> None:
@@ -353,7 +364,10 @@ def _allocate_payments(
 def _add_refundable(
     books: Bookkeeper, registration: Registration, order: str, undecided: Counter[str], owed: Counter[str]
 ) -> None:
-    """Assign refundable money to the cancelled tickets, up to what each of them cost."""
+    """Assign refundable money to the cancelled tickets, up to what each of them cost.
+
+    Undecided money is assigned first, then the refunds already sent, and last the money still owed.
+    """
     was_sold = registration.status not in (RegistrationStatus.EXPIRED, RegistrationStatus.WAITLISTED)
     cancelled = [
         ticket
@@ -365,6 +379,7 @@ def _add_refundable(
     retainable = Counter({ticket.number: retainable_minor(registration, ticket) for ticket in cancelled})
 
     def add(pot: Pot, amounts: Counter[str], limits: Counter[int]) -> None:
+        """Post the amounts to `pot`. No ticket takes more than its entry in `limits` or in `assignable`."""
         for payment, amount_minor in amounts.items():
             for number, part_minor in take_in_order(
                 amount_minor, [*(limits & assignable).items(), (0, amount_minor)]

@@ -1,9 +1,16 @@
-"""Rules for the steps of a draw (ticket lottery).
+"""Rules for the steps of a draw, a ticket lottery whose result anybody can verify.
 
-The steps are: freeze the list of entries, choose a future beacon round, confirm that both are published,
-reveal the secret, and give each entry seats or a waitlist position in the drawn order. The beacon is a public
-source of randomness that publishes a signature in numbered rounds. Repeating a completed step is accepted and
-changes nothing.
+The order of the entries depends on a secret, whose hash (the commitment) is published in advance, and
+optionally on a beacon: a public service that publishes an unpredictable signature in numbered rounds.
+
+1. `close_draw` freezes the list of entries.
+2. `fix_round` chooses a future round, so nobody can know the result yet.
+3. `confirm_publication` records that the list and the round are public.
+4. `reveal_draw` records the secret and the round's signature, which determine the order.
+5. `continue_draw` gives each entry seats or a waitlist position in that order.
+
+`event.spec.draw` holds the organizer's settings, and `event.draw` the progress since step 1. Repeating a
+completed step is accepted and changes nothing.
 """
 
 from __future__ import annotations
@@ -55,13 +62,20 @@ def close_draw(context: Context, body: CloseDraw) -> StepResult:
     if event.spec.draw is None or context.now_ms < event.spec.draw.closes_ms:
         return refused(Refusal.DRAW_NOT_DUE, "the time to enter is not over")
     round_number = protocol.round_after(context.now_ms) if event.spec.draw.beacon else None
+    # Newer draws also freeze the free seats of each capacity pool and the counts of removed entries.
+    # Later steps recognize a draw that proves its winners by its `pools`.
     pools = _drawn_pools(context.event_state) if event.spec.draw.proves_winners else ()
     removals = context.event_state.counters.removals if event.spec.draw.publishes_removals else UNSET
     list_hash = hash_of_list(entries.listed, pools, removals)
-    draw = DrawProgress(
-        context.now_ms, len(entries.listed), list_hash, round_number, pools=pools or UNSET, removals=removals
+    progress = DrawProgress(
+        closed_ms=context.now_ms,
+        entries=len(entries.listed),
+        list_hash=list_hash,
+        round=round_number,
+        pools=pools or UNSET,
+        removals=removals,
     )
-    return _record_progress(context, FactKind.DRAW_CLOSED, draw)
+    return _record_progress(context, FactKind.DRAW_CLOSED, progress)
 
 
 def _drawn_pools(event: EventState) -> tuple[DrawnPool, ...]:
@@ -78,25 +92,27 @@ def _drawn_pools(event: EventState) -> tuple[DrawnPool, ...]:
 
 
 def fix_round(context: Context, body: FixRound) -> StepResult:
-    draw = context.event.draw
+    progress = context.event.draw
     # The round is chosen once a relay (a server of the beacon) has reported its latest round.
-    if draw is None or not draw.awaits_relay:
+    if progress is None or not progress.awaits_relay:
         return accepted()
     round_number = protocol.deciding_round(context.now_ms, body.latest_round)
-    fixed = replace(draw, round=round_number, latest_round=body.latest_round, round_fixed_ms=context.now_ms)
+    fixed = replace(
+        progress, round=round_number, latest_round=body.latest_round, round_fixed_ms=context.now_ms
+    )
     return _not_running_refusal(context.event) or _record_progress(context, FactKind.DRAW_ROUND_FIXED, fixed)
 
 
 def confirm_publication(context: Context, body: ConfirmPublication) -> StepResult:
     """Record when the draw's list was published.
 
-    The time of an earlier step does not prove that, because during an outage a command is decided long after
-    its log time.
+    The time of an earlier step does not prove that: `now_ms` is when a command was logged, and during an
+    outage the command takes effect much later.
     """
-    draw = context.event.draw
-    if draw is None or not draw.awaits_publication:
+    progress = context.event.draw
+    if progress is None or not progress.awaits_publication:
         return accepted()
-    published = replace(draw, published_ms=context.now_ms)
+    published = replace(progress, published_ms=context.now_ms)
     return _not_running_refusal(context.event) or _record_progress(
         context, FactKind.DRAW_PUBLISHED, published
     )
@@ -105,46 +121,48 @@ def confirm_publication(context: Context, body: ConfirmPublication) -> StepResul
 def give_up_beacon(context: Context, body: GiveUpBeacon) -> StepResult:
     """Continue without an overdue beacon round.
 
-    Only the organizer may, as this chooses between two results.
+    The secret alone gives a different result, so only the organizer may make this choice.
     """
-    draw = context.event.draw
-    if draw is not None and draw.given_up_ms is not None:
+    progress = context.event.draw
+    if progress is not None and progress.given_up_ms is not None:
         return accepted()
     if refusal := _not_running_refusal(context.event):
         return refusal
-    if draw is None or draw.give_up_from_ms is None or context.now_ms < draw.give_up_from_ms:
+    if progress is None or progress.give_up_from_ms is None or context.now_ms < progress.give_up_from_ms:
         return refused(Refusal.DRAW_NOT_DUE, "no round of the beacon is overdue")
     if context.envelope.actor is not Actor.ORGANIZER:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer gives up on the beacon")
-    return _record_progress(context, FactKind.DRAW_BEACON_GIVEN_UP, replace(draw, given_up_ms=context.now_ms))
+    return _record_progress(
+        context, FactKind.DRAW_BEACON_GIVEN_UP, replace(progress, given_up_ms=context.now_ms)
+    )
 
 
 def reveal_draw(context: Context, body: RevealDraw) -> StepResult:
-    terms = context.event.spec.draw
-    draw = context.event.draw
-    if draw is not None and draw.revealed_ms is not None:
+    settings = context.event.spec.draw
+    progress = context.event.draw
+    if progress is not None and progress.revealed_ms is not None:
         return accepted()
     if refusal := _not_running_refusal(context.event):
         return refusal
-    if terms is None or draw is None:
+    if settings is None or progress is None:
         return refused(Refusal.DRAW_NOT_DUE, "the list is not fixed")
-    if draw.awaits_relay:
+    if progress.awaits_relay:
         return refused(Refusal.DRAW_NOT_DUE, "the round is not fixed")
-    is_secret = _SECRET.fullmatch(body.secret) is not None
-    if not is_secret or protocol.commitment(body.secret, terms.chain_hash) != terms.commitment:
+    is_well_formed = _SECRET.fullmatch(body.secret) is not None
+    if not is_well_formed or protocol.commitment(body.secret, settings.chain_hash) != settings.commitment:
         return refused(Refusal.INVALID_CHANGE, "the secret is not the one of the commitment")
-    if draw.awaited_round is None and body.signature is not None:
+    if progress.awaited_round is None and body.signature is not None:
         return refused(Refusal.INVALID_CHANGE, "the draw does not use the beacon")
-    if draw.awaited_round is not None and not _SIGNATURE.fullmatch(body.signature or ""):
-        return refused(Refusal.INVALID_CHANGE, f"the signature of round {draw.round} is missing")
-    revealed = replace(draw, secret=body.secret, signature=body.signature, revealed_ms=context.now_ms)
-    if draw.pools and draw.published_ms is UNSET:
+    if progress.awaited_round is not None and not _SIGNATURE.fullmatch(body.signature or ""):
+        return refused(Refusal.INVALID_CHANGE, f"the signature of round {progress.round} is missing")
+    revealed = replace(progress, secret=body.secret, signature=body.signature, revealed_ms=context.now_ms)
+    if progress.pools and progress.published_ms is UNSET:
         revealed = replace(revealed, published_ms=context.now_ms)
     return _record_progress(context, FactKind.DRAW_REVEALED, revealed)
 
 
 def continue_draw(context: Context, body: ContinuePromotions) -> StepResult:
-    """Decide the next batch of entries. The decider itself runs waitlist promotions after the command."""
+    """Decide the next batch of entries. The caller handles the command's other job, waitlist promotions."""
     if not is_drawing(context.event, context.now_ms):
         return accepted()
     return _decide_next(context, limits.DRAWN_PER_DECISION)
@@ -157,42 +175,55 @@ def is_drawing(event: Event, now_ms: int) -> bool:
 
 
 def _decide_next(context: Context, max_entries: int) -> StepResult:
-    """Decide the next entry: it wins seats or joins the waitlist, even if the waitlist is full."""
+    """Decide the next entry: it wins seats or joins the waitlist, even if the waitlist is full.
+
+    The result's `then` decides the following entry, once this entry's change has been applied.
+    """
     event = context.event_state
-    draw = context.event.draw
-    assert draw is not None, "only a revealed draw is continued"
-    turn = event.entries.next_turn(draw)
+    progress = context.event.draw
+    assert progress is not None, "only a revealed draw is continued"
+    turn = event.entries.next_turn(progress)
     if turn is None:
         finished = replace(
-            draw, finished_ms=context.now_ms, last_seated_place=event.counters.last_seated_place or None
+            progress, finished_ms=context.now_ms, last_seated_place=event.counters.last_seated_place or None
         )
-        if draw.pools:
+        if progress.pools:
             finished = replace(finished, results_hash=hash_of_results(event.entries.listed))
         return _record_progress(context, FactKind.DRAW_FINISHED, finished)
     before = event.registrations[turn.registration]
     assert before is not None and before.entry is not UNSET, "every undecided entry is loaded"
     after = next_version(context, before)
     entry = before.entry
-    # Decide at the entry's drawn position in the queue, and not as a registrant's request.
+    # The waitlist is sorted by `arrival`, so the entry gets the arrival number of its drawn rank.
     entry_context = Context(
         context.state, event, context.envelope, turn.arrival, context.now_ms, by_registrant=False
     )
-    need = event.need_of(tuple(ticket.category for ticket in after.tickets()))
+    needed_seats = event.need_of(tuple(ticket.category for ticket in after.tickets()))
     outcome = entry.outcome
     # A verifiable draw uses the capacities frozen at closing, so that anybody can recompute the winners.
-    if draw.pools and entry.listed:
-        wins = event.entries.fits(need, draw.pools)
+    if progress.pools and entry.listed:
+        wins = event.entries.fits(needed_seats, progress.pools)
         outcome = EntryOutcome.WON if wins else EntryOutcome.WAITLISTED
     else:
-        wins = wins_seats(event, need, turn.arrival)
+        wins = wins_seats(event, needed_seats, turn.arrival)
     next_step = partial(_decide_next, context, max_entries - 1) if max_entries > 1 else None
-    if entry.withdrew_late:  # any seats won go to the waitlist after the draw
+    # An entry that was withdrawn after closing is on the frozen list, so it takes its turn and is then
+    # cancelled. Any seats that it won go to the waitlist after the draw.
+    if entry.withdrew_late:
         (cancellation,) = cancel(context, Cancel(before.id)).facts
         assert cancellation.registration is not None
         cancellation.registration.entry = replace(entry, outcome=outcome)
         return StepResult([cancellation], then=next_step)
     after.arrival = turn.arrival
-    after.entry = Entry(entry.mailbox, entry.arrival, entry.listed, turn.rank, UNSET, entry.need, outcome)
+    after.entry = Entry(
+        entry.mailbox,
+        entry.arrival,
+        entry.listed,
+        place=turn.rank,
+        refusal=UNSET,
+        need=entry.need,
+        outcome=outcome,
+    )
     decide = seat_winner if wins else join_waitlist
     fact = decide(entry_context, after, DRAWN)
     return StepResult([fact], then=next_step)
