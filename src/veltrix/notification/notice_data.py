@@ -1,11 +1,13 @@
 """Loads, in batches, the data needed to render notices, and suppresses notices that are outdated.
 
-A notice is one planned message to one recipient. It refers to the fact (a change recorded in the ledger) that
-caused it, so the fact, registration, event and decrypted personal data are loaded at sending time. The
-`_why_*` functions return the reason for suppressing a notice, or an empty string to send it.
+A notice is a queued message, such as "remind Ada to pay". It holds only ids, including that of the fact (the
+recorded change) that caused it. When it is due, `NoticeDataLoader.load` reads the fact, the registration and
+the event. The `_why_*` functions then return a reason not to send it, say because Ada has paid meanwhile, or
+an empty string. Finally, her name and address are decrypted.
 
-Stored names: `registration.seats` holds the tickets, `box` is a person's encrypted payload,
-`registration.person` a keyed hash that identifies the contact, and `visit.card` the id of a pass.
+Such personal data is an encrypted payload with its own key, which is destroyed to erase the person.
+`registration.box` is the payload of the contact, who registered, and `registration.person` a hash of their
+address. A ticket (in `registration.seats`) has its own `box` if its attendee has their own address.
 """
 
 from __future__ import annotations
@@ -78,33 +80,31 @@ _BOOKING_NOTICE_KINDS = frozenset({NoticeKind.CONFIRMED, NoticeKind.EXPIRED, Not
 
 @dataclass(slots=True)
 class NoticeData:
-    """Everything that is needed to write a message to a person.
-
-    - `registration`: the version of the registration that concerns this recipient.
-    - `person`: the decrypted `payload`.
-    - `names`: the names of other people whom the message mentions, by key id.
-    - `giver_key_id`: the key id of the person who registered the recipient or transferred the ticket.
-    - `earlier_registration`: an earlier registration of the same contact for the same event.
-    - `previous_holder`: set if the recipient transferred the tickets and keeps the order.
-    - `rebooked_buyer`: set if the recipient's order has moved to another occurrence.
-    - `pass_is_gone`: the recipient no longer has the pass that they booked with.
-    - `skipped_ticket_numbers`: how many ticket numbers were skipped by restores.
-    """
+    """Everything that is needed to write a message to a person."""
 
     notice: Notice
     seq: int
     fact: Fact
     registration: Registration
+    """The version of the registration that concerns this recipient."""
     payload: EncryptedPayload
     event: Event
     person: Person
+    """The recipient: the decrypted `payload`."""
     names: dict[str, str] = field(default_factory=dict)
+    """The names of other people whom the message mentions, by key id."""
     giver_key_id: str = ""
+    """The key id of the person who registered the recipient or transferred the ticket to them."""
     earlier_registration: Registration | None = None
+    """An earlier registration of the same contact for the same event."""
     previous_holder: BuyerContact | None = None
+    """Set if the recipient gave the tickets away, and only their payments and invoices remain."""
     rebooked_buyer: BuyerContact | None = None
+    """Set if the recipient's order has moved to another occurrence of the series."""
     pass_is_gone: bool = False
+    """Whether the recipient no longer has the multi-visit pass that they booked with."""
     skipped_ticket_numbers: int = 0
+    """How many ticket numbers were skipped by restores from backup."""
 
     @property
     def is_for_attendee(self) -> bool:
@@ -256,9 +256,7 @@ class NoticeDataLoader:
     async def _drop_withheld(
         self, notices: Sequence[Notice], loaded: list[_EncryptedNoticeData | NoMessage]
     ) -> None:
-        """Mark as suppressed, in `loaded`, the receipts that were withheld for a recipient's daily mail
-        limit.
-        """
+        """Suppress, in `loaded`, the confirmations of changes that exceeded a recipient's daily limit."""
         if self.withheld is None:
             return
         by_organizer: dict[str, dict[int, str]] = {}
@@ -286,6 +284,7 @@ class NoticeDataLoader:
         return await self.withheld.is_combined(notice.organizer, person.email, person.combined, now_ms)
 
     async def _is_pass_gone(self, pass_id: str, recipient: Person) -> bool:
+        """Whether the pass that paid for the ticket is no longer confirmed, or belongs to somebody else."""
         visit_pass = await self.queries.registration(pass_id)
         if visit_pass is None or visit_pass.status is not RegistrationStatus.CONFIRMED:
             return visit_pass is not None
@@ -424,9 +423,7 @@ class NoticeDataLoader:
         return data
 
     async def _rebooked_buyer(self, registration: Registration) -> BuyerContact | None:
-        """Follow the order's rebookings, and return its buyer in the last occurrence; None if not
-        rebooked.
-        """
+        """Follow the order's rebookings, and return its buyer in the last one; None if not rebooked."""
         order = order_of(registration)
         contact = None
         for _ in range(limits.TRANSFERS_FOLLOWED_MAX):
@@ -538,8 +535,7 @@ def is_named_by_contact(ticket: Ticket) -> bool:
 
 
 def is_first_mail(fact: Fact) -> bool:
-    """Return whether a fact may cause the first mail about a registration, which mentions earlier
-    registrations.
+    """Whether a fact may cause the first mail about a registration, which mentions earlier ones.
 
     People who pay online at once get no mail before the confirmation.
     """
@@ -581,7 +577,11 @@ def _payload_of(registration: Registration, person: str) -> EncryptedPayload | N
 def _reencrypted_payload(
     payload: EncryptedPayload, data: _EncryptedNoticeData, current_registration: Registration
 ) -> EncryptedPayload | None:
-    """Return the payload in the current registration that belongs to the same person as `payload`."""
+    """Return the payload in the current registration that belongs to the same person as `payload`.
+
+    An attendee is recognized by ticket number and address hash or, lacking the hash, by an unchanged transfer
+    counter (`holder`). A contact may have become a former holder since.
+    """
     if original_ticket := next((ticket for ticket in data.registration.seats if ticket.box is payload), None):
         holder_identity = original_ticket.number, original_ticket.person or original_ticket.holder
         return next(

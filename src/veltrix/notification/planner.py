@@ -1,11 +1,12 @@
 """The planner: reads facts in order and stores the notices (mails and webhooks) that they cause.
 
-A fact is a change to an event or registration, numbered per partition in the ledger. The dispatcher later
-sends the stored notices. A fact that concerns everybody at an event is stored as a fan-out job instead.
+A fact is a recorded change, such as "Ada's registration was confirmed". The database (ledger) numbers the
+facts of each partition. For fact 41, the planner stores a mail to Ada and a webhook for each subscriber,
+which the dispatcher sends later. A fact that concerns everybody at an event becomes a fan-out job instead.
 
-Facts usually arrive through the feed, which may lose or repeat them; after a gap they are read from the
-ledger. The transaction that stores the notices also advances the partition's inbox position, the number of
-its last planned fact. A compare-and-swap on that position ensures that every fact is planned exactly once.
+The same transaction moves the partition's "inbox position" from 40 to 41. It fails with `Fenced` if another
+process got there first, so every fact is planned exactly once. Facts usually arrive through a live feed,
+which may lose or repeat them: if 43 comes next, the planner reads from 42 on in the ledger.
 """
 
 from __future__ import annotations
@@ -290,7 +291,7 @@ class Planner:
             if after_seq is None:
                 after_seq = self.positions[partition] = await self.notices.position(partition)
             batch = self._pop_received_facts(partition, after_seq)
-            complete = partition not in self._received and partition not in self._to_read_from_ledger
+            is_drained = partition not in self._received and partition not in self._to_read_from_ledger
             if not batch and partition in self._to_read_from_ledger:
                 batch = await self._read_published_facts(partition, after_seq) or await self._facts_to_replan(
                     partition, after_seq
@@ -303,7 +304,7 @@ class Planner:
                 except Fenced as error:
                     self._yield_partition(partition, error)
                     continue
-                if complete:  # any queued facts arrived during the write
+                if is_drained:  # any queued facts arrived during the write
                     caught_up.add(partition)
                 if partition in self._received:  # move it last, so that it does not starve the others
                     self._received[partition] = self._received.pop(partition)
@@ -311,9 +312,7 @@ class Planner:
         return False
 
     async def _facts_to_replan(self, partition: int, after_seq: int) -> list[NumberedFact]:
-        """Return the facts to plan again if a failover has moved the stored position back before
-        `after_seq`.
-        """
+        """Return the facts to plan again if a failover has set the stored position back."""
         stored = await self.notices.position(partition)
         if stored >= after_seq:
             return []
@@ -322,8 +321,10 @@ class Planner:
         return await self._read_published_facts(partition, stored)
 
     def _yield_partition(self, partition: int, error: Fenced) -> None:
-        """Another process plans this partition: leave it alone while its position moves. Otherwise both would
-        plan everything, and discard half of it."""
+        """Leave a partition to the other process that plans it, for as long as its position moves.
+
+        Otherwise both processes would plan everything, and discard half of it.
+        """
         # `sometimes` marks a path that simulations must reach, and `buggify` injects faults in them.
         sometimes("planner.fenced")
         _log.debug("inbox_moved", partition=partition, error=str(error))
@@ -469,15 +470,18 @@ class Planner:
                 for notice in notices:
                     self.maker.delay(notice, notice.created_ms + delay_ms)
             planned.notices += notices
-        order = fact.registration
-        # A booking requests its payment itself, so its holds have no addressee.
-        is_booked = fact.kind is FactKind.REGISTRATION_HELD and order is not None and order.booking
+        registration = fact.registration
+        # A booking of several dates sends one payment request for all. Its reservations therefore have no
+        # addressee here, but still need a reminder.
+        is_booking_hold = (
+            fact.kind is FactKind.REGISTRATION_HELD and registration is not None and registration.booking
+        )
         if (
-            order is not None
-            and (people or is_booked or fact.reason == RESCHEDULED)
-            and has_days_to_pay(order)
+            registration is not None
+            and (people or is_booking_hold or fact.reason == RESCHEDULED)
+            and has_days_to_pay(registration)
         ):
-            await self._plan_payment_reminder(numbered, order, planned)
+            await self._plan_payment_reminder(numbered, registration, planned)
         if people:
             return
         kind = fan_out(fact)
@@ -592,20 +596,20 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
     Mails name the contact to attendees, attendees to the contact, and a previous holder to the new holder. An
     attendee's registrations are found through the `AttributeKey` commands that precede the erasure.
     """
-    is_attendee_by_order: dict[str, bool] = {}
+    is_attendee_in: dict[str, bool] = {}
     async for decision, _ in history_of(queries, event, person):
         if is_id(REGISTRATION, decision.subject):
-            is_attendee_by_order[decision.subject] = (
-                is_attendee_by_order.get(decision.subject, False) or decision.kind == _ATTRIBUTE_KEY_KIND
+            is_attendee_in[decision.subject] = (
+                is_attendee_in.get(decision.subject, False) or decision.kind == _ATTRIBUTE_KEY_KIND
             )
     notice_ids: list[str] = []
-    for registration_id, as_attendee in is_attendee_by_order.items():
+    for registration_id, as_attendee in is_attendee_in.items():
         registration = await queries.registration(registration_id)
         if registration is None:
             continue
         guests = {ticket.person for ticket in registration.seats}
         former_holders = {former.person for former in registration.former_holders or ()}
-        unaffected = (
+        exempt_recipients = (
             () if as_attendee or person in former_holders else former_holders
         )  # no mail names a later holder
         transferred_ids = [
@@ -620,6 +624,6 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
                     and (registration.person == person or (as_attendee and notice.recipient not in guests))
                 )
                 is_sent = status is not NoticeStatus.PENDING and not notice.to_endpoint
-                if names_person and is_sent and notice.recipient not in unaffected:
+                if names_person and is_sent and notice.recipient not in exempt_recipients:
                     notice_ids.append(notice.id)
     return notice_ids

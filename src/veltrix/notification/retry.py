@@ -87,10 +87,11 @@ def result_of(
     that an outage does not exhaust the retries.
     """
     if attempt.is_server_unavailable:
-        # Wait longer from the second claim on, because a relay may accept other mails but never this one.
-        # Each claim and each result increments the fencing token: 1 at the first claim, 3 at the second.
-        claims = min((claimed.fence + 1) // 2, 2)
-        wait_ms = delay_ms(claims, entropy, attempt.retry_after_s, schedule)
+        # Such tries are not counted as attempts, so count the claims instead. `fence` rises with each claim
+        # and each result: it is 1 at the first claim and 3 at the second. From the second claim on, use the
+        # schedule's next delay, because a relay may accept other mails but never this one.
+        backoff_step = min((claimed.fence + 1) // 2, 2)
+        wait_ms = delay_ms(backoff_step, entropy, attempt.retry_after_s, schedule)
         return requeue_result(claimed, attempt.detail, now_ms, wait_ms)
     status, detail, next_ms = _next_state(claimed, attempt, now_ms, entropy, schedule, hold)
     expires_ms = claimed.notice.expires_ms
@@ -130,7 +131,11 @@ def _next_state(
 
 
 def target_change(notice: Notice, attempt: Attempt, now_ms: int) -> TargetChange:
-    """Return a function that applies the attempt's outcome to the target's circuit breaker state."""
+    """Return a function that applies the attempt's outcome to the target's circuit breaker.
+
+    The breaker pauses a failing server, and then lets one trial delivery (a probe) through. A webhook
+    endpoint that keeps failing is eventually disabled; the mail relay never is.
+    """
     if attempt.gone:
         return lambda target: disable_target(target, now_ms, attempt.detail)
     if attempt.sent in (SendOutcome.ACCEPTED, SendOutcome.REFUSED):
@@ -150,7 +155,10 @@ def target_change(notice: Notice, attempt: Attempt, now_ms: int) -> TargetChange
 
 
 def has_too_many_expired_leases(claimed: ClaimedNotice, schedule: Schedule) -> bool:
-    """Whether to give up on a notice because its leases keep running out without a result."""
+    """Whether to give up on a notice because its leases keep running out without a result.
+
+    A worker that crashes never reaches the attempt limit in `_next_state`, so this is the backstop.
+    """
     return claimed.attempt > 2 * schedule.attempts_max
 
 

@@ -1,8 +1,11 @@
-"""The notification service, which sends mails and webhooks (together called notices).
+"""Wires up and runs the notification service, which sends mails and webhooks (together called notices).
 
-It runs four tasks. The planner turns facts (recorded changes) into stored notices, the fan-out creates
-notices for everybody at an event, the admin action runner handles requests such as resending, and the
-dispatcher delivers the notices.
+Four background tasks share a stored queue of notices:
+
+- The planner reads each recorded change ("fact"), such as a confirmed order, and queues its notices.
+- The fan-out queues a notice for every attendee when, say, an event is cancelled.
+- The admin action runner handles requests such as resending a mail.
+- The dispatcher delivers the queued notices, and retries failures.
 """
 
 from __future__ import annotations
@@ -43,7 +46,7 @@ async def _yield() -> None:
 
 
 class NotificationService:
-    """Creates, starts and stops the notification tasks. The caller closes the ports after `stop`.
+    """Creates, starts and stops the notification tasks. The caller closes the stores after `stop`.
 
     - `mail`: the mail transports. A person gets each notice through every transport.
     - `attachments`: supplies the invoices to attach.
@@ -149,12 +152,15 @@ class NotificationService:
         self._planning, self._dispatching = [], None
 
     async def settled(self) -> bool:
-        """Whether every published fact is planned and every notice has its final result."""
+        """Whether all work is done: no unplanned fact, no fan-out job, and no notice without a result.
+
+        Facts are numbered within each partition of the log, whose `head` has the next free number.
+        """
         if len(self._planner.positions) < self._planner.partitions:
             return False
-        for partition, position in list(self._planner.positions.items()):
+        for partition, last_planned_seq in list(self._planner.positions.items()):
             head = await self._queries.head(partition)
-            if head is not None and head.next_seq - 1 > position:
+            if head is not None and head.next_seq - 1 > last_planned_seq:
                 return False
         if await self._notices.jobs(limit=1):
             return False

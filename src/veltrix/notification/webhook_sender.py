@@ -1,8 +1,12 @@
-"""The webhook channel: posts notices to organizers' endpoints, with a new signature for each attempt.
+"""The webhook channel: posts queued messages (notices) to organizers' endpoints, signing each attempt anew.
 
-A notice usually announces a fact (an entry in the ledger) or one of the finer-grained changes derived from a
-fact. Notices in `ACTION_PARTITION` come from admin actions instead: they are pings, or announce a change to a
-record that is stored outside the ledger.
+A notice stores no body, only a `partition` and a number `seq` that say where to find its content:
+
+- Usually that is a fact, a recorded change such as "registration confirmed".
+- A fact can imply finer changes, such as an issued invoice, to which endpoints subscribe separately. The
+  notice's partition then also encodes which change is meant (`change_position`).
+- In `ACTION_PARTITION`, `seq` is the number of an admin action: a ping, or a `RecordChange`, which reports on
+  data that has no facts, such as the organizer's tasks.
 """
 
 from __future__ import annotations
@@ -89,9 +93,7 @@ class WebhookEndpoints:
         return self._by_id
 
     def subscribed_to_changes(self, numbered: NumberedFact) -> list[Subscription]:
-        """Return a subscription for each change of the fact and each endpoint that lists the change's
-        kind.
-        """
+        """Return a subscription for each change of the fact and each endpoint that lists its kind."""
         endpoints = [
             endpoint
             for endpoint in self._by_organizer.get(numbered.fact.organizer, ())
@@ -150,9 +152,9 @@ class WebhookSender:
         ]
 
     async def _load_record_change(self, notice: Notice) -> RecordChange | None:
-        """Return the record change that a notice announces.
+        """Return the record change that a notice announces, if any.
 
-        Return None if it has none, or if a restore has reused its action's number.
+        After a restore from backup, another action may have the same number, so kind and target are checked.
         """
         if notice.partition != ACTION_PARTITION or notice.kind not in CHANGE_KINDS:
             return None
@@ -164,7 +166,7 @@ class WebhookSender:
         return None
 
     def holds_unknown(self, target: str) -> bool:
-        """Return whether the endpoint is configured to hold notices with an unknown outcome."""
+        """Whether a delivery that may or may not have arrived waits for an operator instead of a retry."""
         endpoint = self.endpoints.by_id.get(target)
         return endpoint is not None and endpoint.on_unknown is OnUnknown.HOLD
 
@@ -179,6 +181,7 @@ class WebhookSender:
             return NoMessage(NoticeStatus.SUPPRESSED, "the organizer removed the endpoint")
         if not endpoint.enabled:
             return NoMessage(NoticeStatus.SUPPRESSED, "the organizer disabled the endpoint")
+        # The other formats are for chat services, which get only pings and the organizer's to-do items.
         if endpoint.format is not WebhookFormat.CLOUDEVENTS:
             tasks = (change.data.tasks if change else None) or []
             if not tasks and notice.kind != PING:

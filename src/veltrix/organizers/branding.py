@@ -1,5 +1,8 @@
-"""API operations on branding: the name, logo, colour and legal links on public pages and in mails. An event
-can override its organizer's branding field by field. Also serves the style sheet for an accent colour."""
+"""API operations on branding: the name, logo, colour and legal links on public pages and in mails.
+
+An organizer has one branding, which each event can override field by field. Both are stored alike, and an
+empty event id stands for the organizer's own. This module also serves the style sheet for an accent colour.
+"""
 
 from __future__ import annotations
 
@@ -101,6 +104,8 @@ _EXAMPLE: Final = {
 
 
 class BrandingOperations:
+    """The HTTP handlers. `Operation` takes the method, path, and OpenAPI id, summary and tag."""
+
     def __init__(
         self,
         settings: LiveSettings,
@@ -246,8 +251,8 @@ def _validate(body: BrandingIn, private_domains: tuple[str, ...]) -> Iterator[Fi
         if canonical_tag(language) not in LANGUAGES:
             yield FieldFault(f"/languages/{index}", "wrong_value", {"expected": ", ".join(LANGUAGES)})
     for name in ("imprint", "privacy", "terms"):
-        address = getattr(body, name)
-        if address and not is_web_address(address):
+        url = getattr(body, name)
+        if url and not is_web_address(url):
             yield FieldFault(f"/{name}", "no_web_address")
 
 

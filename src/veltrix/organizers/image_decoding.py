@@ -1,6 +1,8 @@
-"""Decodes an uploaded image to small, upright sRGB pixels without metadata.
+"""Decodes an uploaded logo or event picture to small, upright sRGB pixels without metadata.
 
-Only the decoder holds the image in its full size. The rest works on strips, or on the small copy.
+Organizers upload photos straight from their phones: huge, often stored sideways, and in a wider colour space
+such as Display P3. Rotation and colours must be applied to the pixels, because the metadata is dropped.
+Memory is limited, so only the decoder holds the full-size image; the rest works on strips or the small copy.
 """
 
 from __future__ import annotations
@@ -20,13 +22,15 @@ _FORMATS: Final = ("PNG", "JPEG", "WEBP", "AVIF", "TIFF", "GIF", "BMP")
 _COSTLY_FORMATS: Final = ("WEBP", "AVIF")
 """The formats that are expensive to decode, and therefore have a lower pixel limit."""
 _HEIC_BRAND: Final = re.compile(rb"....ftyp(?:....){0,12}?he[iv][cxms]", re.DOTALL)
+"""Matches a file whose leading `ftyp` box lists a HEIC format code ("brand"), such as `heic` or `hevx`."""
 _P3_TAG: Final = re.compile(rb"colrnclx\x00\x0c|\x00\x04cICP\x0c")
-"""How HEIC, AVIF and PNG name Display P3 without a profile."""
+"""How HEIC and AVIF (`colr` box) and PNG (`cICP` chunk) name Display P3 without a profile: by code 12."""
 _P3_PRIMARIES: Final = {
     b"rXYZ": (0.5151, 0.2412, -0.0011),
     b"gXYZ": (0.2920, 0.6922, 0.0419),
     b"bXYZ": (0.1571, 0.0666, 0.7841),
 }
+"""The XYZ coordinates of Display P3's red, green and blue, by their tag in an ICC colour profile."""
 _HEADER_BYTES: Final = 16_384
 _STRIP_PIXELS: Final = 2_000_000
 _TRANSPOSITIONS: Final = {
@@ -72,6 +76,7 @@ def decode_image(content: bytes, max_size: tuple[int, int]) -> Image.Image:
 
 
 def _decode(content: bytes, draft_pixels: int) -> _Decoded:
+    """Decode with Pillow. A JPEG is shrunk during decoding, to no less than `draft_pixels` on each side."""
     Image.MAX_IMAGE_PIXELS = None  # phone photos can exceed Pillow's limit; `_check_size` applies ours
     image = Image.open(BytesIO(content), formats=_FORMATS)
     _check_size(image.size, costly=image.format in _COSTLY_FORMATS)
@@ -115,7 +120,11 @@ def _check_size(size: tuple[int, int], *, costly: bool) -> None:
 
 
 def _downscale(decoded: _Decoded, max_size: tuple[int, ...]) -> Image.Image:
-    """Shrink the image strip by strip to about twice the target size, then resample it precisely."""
+    """Shrink the image strip by strip to about twice the target size, then resample it precisely.
+
+    From 8,000 to 1,000 pixels, blocks of 4 x 4 (`factor`) are averaged first. The strip height is a multiple
+    of the factor, so that no block spans two strips.
+    """
     width, height = decoded.size
     scale = max(1.0, width / max_size[0], height / max_size[1])
     factor = max(1, int(scale / 2))

@@ -1,5 +1,9 @@
-"""Uploads, stores and serves organizers' logos and pictures. An upload is re-encoded in an isolated process
-and named after the hash of its content, so that browsers can cache it forever."""
+"""Uploads, stores and serves organizers' logos and pictures.
+
+An upload is untrusted, so it is re-encoded in an isolated process with memory and time limits. The result is
+stored as `<content hash>-<width>x<height>.png` (or `.jpg`), so that browsers can cache it forever. The
+organizer then puts that name into their branding, the look of their pages and mails.
+"""
 
 from __future__ import annotations
 
@@ -124,8 +128,8 @@ class ImageOperations:
             )
         require_media_type(content_type, _ACCEPTED_TYPES)
         raw = await request.file(limits.IMAGE_MAX_BYTES)
-        kind, width, height, content = await self._encode(raw, use)
-        name = f"{hashlib.sha256(content).hexdigest()[:24]}-{width}x{height}.{kind}"
+        extension, width, height, content = await self._encode(raw, use)
+        name = f"{hashlib.sha256(content).hexdigest()[:24]}-{width}x{height}.{extension}"
         await self._evict_unused(organizer, name)
         now_ms = self._clock.now_ms()
         await self._records.add(self._records.new(organizer, name, content, now_ms))
@@ -184,8 +188,8 @@ class ImageOperations:
             if len(header_fields) < 3:
                 params = {"width": _WIDTHS[use], "most": "".join(header_fields[1:])}
                 raise invalid_body(FieldFault("", header_fields[0], params))
-            kind, width, height = header_fields
-            return kind, int(width), int(height), output.read()
+            extension, width, height = header_fields
+            return extension, int(width), int(height), output.read()
 
     async def _evict_unused(self, organizer: str, new_name: str) -> None:
         """If the quota is reached, delete the oldest image that no branding uses. Other unused images stay,
@@ -200,8 +204,11 @@ class ImageOperations:
                 return
 
     async def _names_within_quota(self, organizer: str) -> list[str]:
-        """The names of the images that count towards the quota, the newest first. Logos on invoices do not
-        count: they are kept as long as the invoices."""
+        """Return the names of the images that count towards the quota, the newest first.
+
+        Logos on invoices do not count: they are kept as long as the invoices. The record of an invoice's
+        encryption key has the logo's path in its indexed field `about`, which is how such logos are found.
+        """
         names = list[str]()
         async for page in self._records.pages(organizer, size=limits.LOGOS_PER_ORGANIZER_MAX):
             paths = {image_path(organizer, record.id): record.id for record in page}

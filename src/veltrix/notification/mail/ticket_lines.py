@@ -1,7 +1,9 @@
 """Renders the part of a mail that lists the recipient's tickets, add-ons, prices and payment instructions.
 
-Every line is produced both as plain text and as an HTML table row, already encoded for MIME. Amounts named
-`minor` are in the currency's minor unit, such as cents.
+The caller describes the tickets as `TicketLine`s and the money as a `Balance`. `TicketLines` appends them to
+a `Lines` buffer, both as plain text and as HTML table rows, already encoded for MIME. Thousands of mails
+share a line such as "Standard, €20", so it is rendered once and cached, with placeholders for the attendee
+and the ticket code. A label is the key of a translated text, and `minor` amounts are in cents or the like.
 """
 
 from __future__ import annotations
@@ -127,9 +129,7 @@ class Balance(NamedTuple):
 
     @property
     def pays_together(self) -> bool:
-        """Whether the amount due is part of a booking, whose page shows the real amount and payment
-        reference.
-        """
+        """Whether the amount due is paid with other dates, whose common page has the total and reference."""
         return self.is_part_of_booking and self.statement.due_minor > 0
 
     @property
@@ -138,7 +138,11 @@ class Balance(NamedTuple):
         return self.statement.others_minor > 0 and not self.statement.due_minor
 
     def sums(self) -> dict[str, int]:
-        """The amounts by their label in `mails/amounts`."""
+        """Return the amounts by their label in `mails/amounts`.
+
+        "returned" is all refunds so far, "refunded" the one that this mail announces, and "refund" what is
+        still to be paid back. "undecided" awaits the organizer's choice between refund and fee ("kept").
+        """
         statement = self.statement
         history = {
             "paid": statement.own_minor,
@@ -166,7 +170,10 @@ class Balance(NamedTuple):
         return next(((label, sums[label]) for label in _MAIN_AMOUNTS if sums.get(label)), ("", 0))
 
     def other_sums(self) -> dict[str, int]:
-        """Return the sums that do not merely repeat the main amount."""
+        """Return the sums that do not merely repeat the main amount.
+
+        Below "€40 due", a total of €40 says nothing new. A fully paid order shows only "paid".
+        """
         main_label, main_minor = self.main_label, self.main_minor
         main_labels = _SAME_AMOUNTS.get(main_label, (main_label,))
         omitted: tuple[str, ...] = ("total", "paid", "paid_by_others") if main_label == "refunded" else ()
@@ -204,9 +211,10 @@ class _Row(NamedTuple):
 def balance_of(
     registration: Registration, event: Event, now_ms: int, buyer: BuyerContact | None = None
 ) -> Balance | None:
-    """The balance of the present holder, or of a `buyer` who transferred the tickets; None without payment.
+    """Return the current holder's balance, or that of a `buyer` who has since given the tickets away.
 
-    Such a buyer pays with their own reference, which is on their invoice, and not at the door.
+    Such a buyer pays with their own reference, which is on their invoice, and not at the door. Return None if
+    the registration has no payment terms.
     """
     payment = registration.payment
     registrations = [(event, registration)]
@@ -217,12 +225,12 @@ def balance_of(
     )
     by_transfer = payment.method is PaymentMethod.TRANSFER
     return Balance(
-        statement,
-        payment.method,
-        registration.pay_by_ms or 0 if by_transfer else 0,
-        _reference(registration, buyer) if by_transfer else "",
-        payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms() and buyer is None,
-        buyer is None and refunds_previous_holder(event, registration),
+        statement=statement,
+        method=payment.method,
+        deadline_ms=registration.pay_by_ms or 0 if by_transfer else 0,
+        reference=_reference(registration, buyer) if by_transfer else "",
+        at_door=payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms() and buyer is None,
+        refunds_previous_holder=buyer is None and refunds_previous_holder(event, registration),
         fee_label="retained" if event.status is EventStatus.CANCELLED else "kept",
     )
 
@@ -306,18 +314,18 @@ class TicketLines:
             number = f" {ticket.position}" if len(tickets) > 1 else ""
             values = {"number": encoded_ascii(number), "ticket": encoded_ascii(ticket.code)}
             if ticket.code and self._has_qr_codes:
-                picture = f"ticket-{ticket.number}.{notice}@{self._domain}"
+                content_id = f"ticket-{ticket.number}.{notice}@{self._domain}"
                 png = ticket_qr_code(self._base_url, self._event.id, ticket.code).png()
-                pictures.append(_inline_image_part(f"ticket-{ticket.number}", picture, png))
-                values["picture"] = encode_quoted_printable(picture)
+                pictures.append(_inline_image_part(f"ticket-{ticket.number}", content_id, png))
+                values["picture"] = encode_quoted_printable(content_id)
             attendee = clean(ticket.attendee)
             values["attendee"], attendee_html = encode_plain_and_html(
                 attendee, mime.isolate_right_to_left(attendee)
             )
-            in_html = {"attendee": attendee_html}
+            html_overrides = {"attendee": attendee_html}
             if ticket.seat:
                 seat = clean(ticket_seats_label(self._event.spec, [ticket.seat], self._language))
-                values["spot"], in_html["spot"] = encode_plain_and_html(seat, seat)
+                values["spot"], html_overrides["spot"] = encode_plain_and_html(seat, seat)
             if ticket.addons:
                 plain, html = self._addons(ticket.addons)
                 values["addons"] = measure_lines(plain)
@@ -325,7 +333,7 @@ class TicketLines:
                 values["addons"] = measure_lines(html)
             else:
                 lines.text.append(row.text.fill(values))
-            values |= in_html
+            values |= html_overrides
             lines.html.append(row.html.fill(values))
 
     def add_sums(self, lines: Lines, sums: Mapping[str, int], currency: str) -> None:
@@ -428,8 +436,8 @@ class TicketLines:
         self, lines: Lines, account: BankTransfer, balance: Balance, notice: str, pictures: list[str]
     ) -> None:
         due_minor, currency = balance.statement.due_minor, balance.statement.currency
-        code = transfer_code(account, due_minor, balance.reference) if currency == SEPA_CURRENCY else ""
-        variant = bool(balance.deadline_ms), bool(code)
+        qr_text = transfer_code(account, due_minor, balance.reference) if currency == SEPA_CURRENCY else ""
+        variant = bool(balance.deadline_ms), bool(qr_text)
         if variant not in self._transfers:
             note = account.instructions
             values = {
@@ -438,19 +446,19 @@ class TicketLines:
                 "bic": clean(account.bic),
                 "note": "" if note is None else clean(note.best(self._locale)),
                 "dated": bool(balance.deadline_ms),
-                "coded": bool(code),
+                "coded": bool(qr_text),
             }
             self._transfers[variant] = self._texts.transfer(self._language, values)
-        picture = f"payment.{notice}@{self._domain}"
+        content_id = f"payment.{notice}@{self._domain}"
         deadline_ms = balance.deadline_ms
-        if code:
-            pictures.append(_inline_image_part("payment", picture, qr_code(code).png()))
+        if qr_text:
+            pictures.append(_inline_image_part("payment", content_id, qr_code(qr_text).png()))
         lines.add(
             self._transfers[variant],
             due=self._fmt.money(due_minor, currency),
             deadline=event_deadline(deadline_ms, self._event.spec, self._fmt, "by") if deadline_ms else "",
             reference=balance.reference,
-            picture=picture,
+            picture=content_id,
         )
 
     def _row(self, ticket: TicketLine) -> MailText:
@@ -488,14 +496,14 @@ class TicketLines:
         priced = priced and not (self._paid_by_pass and not key.is_addon)
         itemized = priced and self._itemized
         money = partial(self._fmt.money, currency=key.currency, column=column)
-        free = self._fmt.price(0, key.currency).lower() if itemized else ""
+        zero_price_text = self._fmt.price(0, key.currency).lower() if itemized else ""
         if ticket_type and ticket_type.admits > 1:
-            free = ""  # the first ticket has the price of the group
-        if free and self._paid_elsewhere and ticket_type is not None and ticket_type.may_cost:
-            free = mail_wording(self._language, "marks/paid_elsewhere")
+            zero_price_text = ""  # the first ticket has the price of the group
+        if zero_price_text and self._paid_elsewhere and ticket_type is not None and ticket_type.may_cost:
+            zero_price_text = mail_wording(self._language, "marks/paid_elsewhere")
         values: dict[str, object] = {
             "category": clean(ticket_kind_label(self._event.spec, key.ticket_kind, self._fmt, self._locale)),
-            "price": money(key.price_minor) if priced and key.price_minor else free,
+            "price": money(key.price_minor) if priced and key.price_minor else zero_price_text,
             "full": money(key.undiscounted_minor) if key.undiscounted_minor and itemized else "",
             "tax": _tax(ticket_type, key, self._language) if itemized else "",
             "mark": key.status_label,

@@ -1,9 +1,10 @@
-"""Bulk actions: a background job that applies one change, such as cancel, refund or tag, to all registrations
-that match a filter.
+"""Bulk actions: a background job applies one change to all registrations that match a filter.
 
-The preview stores the selected registrations with their versions. Each is then changed by an ordinary API
-request with that version, so one that has changed since is skipped and reported. Only refunds without a
-preview ignore the version.
+Say an organizer wants to cancel everybody on the waitlist. `BulkActionOperations.preview` starts a job, which
+stores the matching registrations with their version numbers, and adds up the amounts involved. Once the
+organizer confirms (`beginJob`), `BulkActions.step` works through this selection in chunks. It sends an
+ordinary API request for each registration, conditional on the stored version, so somebody who has got a seat
+since the preview is skipped and reported. Only refunds without a preview ignore the version.
 """
 
 from __future__ import annotations
@@ -184,6 +185,7 @@ class ActionProgress(DiscontinuationProgress):
     """The requests that the next step sends."""
 
     def add_refund(self, refund_minor: int, unsent_minor: int) -> None:
+        """Add a refund to the preview's totals, counting the part that cannot be sent separately."""
         self.unsent_minor = (self.unsent_minor or 0) + unsent_minor
         self.refund_minor = (self.refund_minor or 0) + refund_minor - unsent_minor
 
@@ -293,9 +295,10 @@ class BulkActionOperations:
         return job_created(job, request.language)
 
     async def _require_rules(self, cached_event: CachedEvent, body: ActionBody) -> None:
-        """Refuse the action if the business rules of the event's partition are too old to support it.
+        """Refuse the action if the event is still decided by a version of the business rules that lacks it.
 
-        The commands built here are never submitted. They only identify the required version of the rules.
+        That happens during an upgrade. The commands built here are never submitted; they only identify the
+        required version.
         """
         if body.from_day or body.unused or body.action in TASK_ACTIONS or "pending" in body.people:
             await self._gateway.require_rules_for(
@@ -541,6 +544,7 @@ class BulkActions:
         elif action is Action.CONFIRM:
             plan.requests = [(f"{path}/confirm", {})]
         else:
+            # Only `CHECK_IN` is left: scan the code of each ticket that is not checked in yet.
             sign_ticket = self._signer.ticket
             day = event.spec.current_day(self._ports.clock.now_ms())
             plan.requests = [
@@ -557,16 +561,18 @@ class BulkActions:
         """Send the requests for one registration. Idempotent."""
         result = ItemResult(plan.result or DONE, plan.registration)
         try:
-            for number, (path, body) in enumerate(plan.requests):
+            for request_index, (path, body) in enumerate(plan.requests):
                 if context.params.action is Action.CHECK_IN:
-                    scan = {**body, "scan_id": f"{context.id}-{plan.registration}-{number}"}
+                    scan = {**body, "scan_id": f"{context.id}-{plan.registration}-{request_index}"}
                     await self._api_client.send(context, "POST", path, scan)
                 else:
-                    is_first = not number  # the first request changes the version
-                    key = plan.registration if is_first else f"{plan.registration}-{number}"
+                    is_first = not request_index  # the first request changes the version
+                    idempotency_key = (
+                        plan.registration if is_first else f"{plan.registration}-{request_index}"
+                    )
                     version = plan.version if is_first and not _ignores_version(context.params) else None
                     response = await self._api_client.send(
-                        context, "POST", path, body, item_key=key, version=version
+                        context, "POST", path, body, item_key=idempotency_key, version=version
                     )
                     if (
                         context.params.action is Action.APPROVE
@@ -590,9 +596,7 @@ def _add_to_preview(
     unsent_refunds: UnsentRefundAmounts,
     day: Day | None,
 ) -> bool:
-    """Add the registration's amounts to `progress` if the action applies to it, and return whether it
-    does.
-    """
+    """Return whether the action applies to the registration, and if so add its amounts to `progress`."""
     if params.from_day or params.unused:  # also selects orders whose partial refund is 0
         if event.status is not EventStatus.CANCELLED or not granted_refund_minor(event, registration):
             return False
@@ -621,8 +625,11 @@ def _add_to_preview(
 
 
 def _ignores_version(params: ActionParams) -> bool:
-    """Whether the action also applies to registrations that change meanwhile. Refunds start without a preview
-    when an event is cancelled, which is exactly when invoices are corrected and holds end."""
+    """Whether the action also applies to registrations that change meanwhile.
+
+    Cancelling an event starts refunds without a preview. It also corrects invoices and ends reservations,
+    which raises versions, so a version check would skip people who are due a refund.
+    """
     return params.action is Action.RETURN_MONEY and params.at_once
 
 

@@ -1,8 +1,9 @@
 """API operations that move or cancel one day of a multi-day event, and preview the effects.
 
-If a day is cancelled with a refund, a background job lowers the ticket prices. The job is stored before the
-request cancels the day, and also submits the cancellation itself, so a crash cannot lose a refund. The
-decider, which applies commands, lowers each price only once, even if several jobs request it.
+If one of eight evenings is cancelled with a refund, the request submits a `CancelDay` command. A background
+job (`step`) then submits a `RefundDay` command for each order, which takes an eighth off its prices. The job
+is stored first and repeats the cancellation, so a crash in between cannot lose a refund. Repeating is safe:
+each price is lowered only once.
 """
 
 from __future__ import annotations
@@ -221,13 +222,18 @@ class DayOperations:
         problems=("unknown_event",),
     )
     async def cancellation_impact(self, event: Event) -> CancellationImpact:
-        current_event = event
+        """Add up the refunds as if the whole event were cancelled now.
+
+        Three amounts are reported apart: refunds that cannot be sent online ("unsent"), tickets paid outside
+        Veltrix ("elsewhere"), and debts from chargebacks that the cancellation would drop ("written off").
+        """
+        actual_event = event
         if event.status is not EventStatus.CANCELLED:
             event = replace(event, status=EventStatus.CANCELLED, changed_ms=self._clock.now_ms())
         remaining_days = event.spec.coming_days(event.changed_ms)
-        has_begun = 0 < len(remaining_days) < len(event.spec.scheduled_days())
+        is_midway = 0 < len(remaining_days) < len(event.spec.scheduled_days())
         impact = CancellationImpact(
-            from_day=remaining_days[0].key if has_begun else None,
+            from_day=remaining_days[0].key if is_midway else None,
             refund_minor=0,
             refunded_registrations=0,
             unsent_minor=0,
@@ -251,7 +257,7 @@ class DayOperations:
             impact.used_tickets += sum(ticket.is_checked_in(day=None) for ticket in registration.tickets())
             impact.unused_refund_minor += remainder_refund_minor(event, registration, "")
             if registration.account and registration.account.disputes and is_cancelled_midway(event):
-                statement = statement_of(current_event, registration)
+                statement = statement_of(actual_event, registration)
                 impact.written_off_minor += min(statement.due_minor, statement.charged_back_minor)
             if elsewhere_minor := elsewhere_refund_minor(event, registration):
                 impact.elsewhere_minor += elsewhere_minor
@@ -315,7 +321,12 @@ def _needs_cancellation_job(spec: EventSpec, day: str) -> bool:
 
 
 def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Registration) -> None:
-    """Add the people to notify and the amounts to refund or waive for one registration to `impact`."""
+    """Add the people to notify and the amounts to refund or waive for one registration to `impact`.
+
+    Tickets for the day's time slots, and tickets with no other day, lose their whole price; others lose the
+    day's share. Slots are refunded even if the organizer chooses no refund, so the balance is computed three
+    times: as it is, without the slots, and with all reductions. A reduction of an unpaid price is "waived".
+    """
     if not attends_day(event.spec, day, registration):
         return
     impact.people += len(all_addressees(registration, NoticeKind.DAY_CANCELLED))
@@ -324,8 +335,8 @@ def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Regi
     slots = (find_slot(event.spec, ticket.slot) for ticket in registration.seats)
     day_slots = {slot.key for slot in slots if slot and slot.row.day == day.key}
     slot_prices = _ticket_prices(registration, tickets_in_slots(registration, day_slots))
-    day_prices = _ticket_prices(registration, tickets_on_refunded_days(spec, registration))
-    if all_reductions := pending_reductions(spec, day, registration) | day_prices | slot_prices:
+    day_ticket_prices = _ticket_prices(registration, tickets_on_refunded_days(spec, registration))
+    if all_reductions := pending_reductions(spec, day, registration) | day_ticket_prices | slot_prices:
         before = statement_of(event, registration)
         after_slot_refunds, after_all_refunds = (
             statement_of(

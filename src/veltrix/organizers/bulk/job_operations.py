@@ -1,5 +1,10 @@
 """API operations on background jobs of all kinds: list and read them, confirm a preview, and stop them.
-`JobOut` also has the results that particular kinds of jobs report, such as refund and tax totals."""
+
+A job is long work, such as an import, a bulk refund or an accounting export. Some first compute a preview,
+and wait until the organizer calls `beginJob`. Each kind stores its own progress structure in `Job.state`. The
+API has one schema for all kinds, `JobOut`, so it reads the fields that it knows (`_PublicProgress`) and omits
+the absent ones: only an accounting export has `taxes`, for example.
+"""
 
 from __future__ import annotations
 
@@ -174,29 +179,29 @@ def job_out(record: Record[Job], language: str) -> JobOut:
     progress = msgspec.convert(job.state, _PublicProgress)
     file = progress.file
     return JobOut(
-        record.id,
-        job.kind,
-        job.order,
-        document.event or None,
-        job.status.value,
-        job.begun,
-        job.stopping,
-        format_timestamp(document.created_ms),
-        format_timestamp(job.ended_ms) if job.ended_ms else None,
-        job.done + job.ahead,
-        job.total,
-        job.counts,
-        None if file is None else JobFile(file.name, file.size, format_timestamp(file.expires_ms)),
-        problem_text(job.problem, language).title if job.problem else None,
-        progress.mails if job.status is JobStatus.PREVIEW else UNSET,
-        progress.refund_minor,
-        progress.unsent_minor or UNSET,
-        progress.payments_minor,
-        progress.taxes,
-        progress.taxes_uninvoiced,
-        progress.taxes_together,
-        progress.open_invoices,
-        progress.open_questions,
+        id=record.id,
+        kind=job.kind,
+        order=job.order,
+        event=document.event or None,
+        status=job.status.value,
+        begun=job.begun,
+        stopping=job.stopping,
+        created_at=format_timestamp(document.created_ms),
+        ended_at=format_timestamp(job.ended_ms) if job.ended_ms else None,
+        done=job.done + job.ahead,
+        total=job.total,
+        counts=job.counts,
+        file=None if file is None else JobFile(file.name, file.size, format_timestamp(file.expires_ms)),
+        problem=problem_text(job.problem, language).title if job.problem else None,
+        mails=progress.mails if job.status is JobStatus.PREVIEW else UNSET,
+        give_back_minor=progress.refund_minor,
+        unsent_minor=progress.unsent_minor or UNSET,
+        record_minor=progress.payments_minor,
+        taxes=progress.taxes,
+        taxes_uninvoiced=progress.taxes_uninvoiced,
+        taxes_together=progress.taxes_together,
+        open_invoices=progress.open_invoices,
+        open_questions=progress.open_questions,
         seats=progress.seats,
         missing_statements=progress.missing_statements,
     )
@@ -255,9 +260,7 @@ class JobOperations:
         return (await self._jobs_out(request, [record]))[0]
 
     async def _jobs_out(self, request: HttpRequest, records: list[Record[Job]]) -> list[JobOut]:
-        """Convert jobs for the API, adding for scheduled jobs whether they are stalled or cannot be
-        stopped.
-        """
+        """Convert jobs for the API. Those with a next step (`due_ms`) may be stalled or unstoppable."""
         jobs = []
         for record in records:
             job = job_out(record, request.language)
@@ -311,7 +314,7 @@ class JobOperations:
     )
     async def begin(self, request: HttpRequest, key: ApiKey, job_id: str, body: BeginBody) -> JobOut:
         record = await self._jobs.find(key, job_id)
-        if not record.value.begun:
+        if not record.value.begun:  # the preview may not be ready yet
             await self._jobs.wait_for(record, limits.WAIT_DEFAULT_S)
         started_job = await self._jobs.begin(record.document.organizer, record.id, quiet=not body.mail)
         return job_out(started_job, request.language)

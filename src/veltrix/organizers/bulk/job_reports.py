@@ -1,5 +1,12 @@
-"""Job reports: the result of a background job for each registration or imported row. Jobs add results while
-they run, and GET /v1/jobs/{job}/report serves them as JSON, CSV or a workbook."""
+"""Job reports: the result of a background job for each registration or imported spreadsheet row.
+
+A bulk cancellation, for example, calls `JobReports.add` with "done" or "refused" for each registration. The
+results collect in the job's stored progress. To keep that small, every `limits.JOB_REPORT_ROWS` or so move to
+a separate document, a "part". GET /v1/jobs/{job}/report serves them all as JSON, CSV or a workbook.
+
+Results hold no names, so erasing a person leaves them untouched. Names are looked up on reading: in the
+registration or, for an import preview, which has registered nobody yet, in a temporary `PeopleFile`.
+"""
 
 from __future__ import annotations
 
@@ -148,15 +155,15 @@ class JobReports:
             context.count(result.result)
         rows = [*(progress.report_rows or ()), *new_results]
         if len(rows) >= limits.JOB_REPORT_ROWS:
-            number = progress.report_parts or 0
+            part_number = progress.report_parts or 0
             now_ms = self._ports.clock.now_ms()
             part = self._parts.new(
-                context.organizer, _part_id(context.id, progress, number), rows, now_ms,
+                context.organizer, _part_id(context.id, progress, part_number), rows, now_ms,
                 event=context.event, about=context.id,
                 expires_ms=now_ms + limits.JOB_KEPT_DAYS * limits.DAY_MS,
             )  # fmt: skip
             await self._parts.add(part)  # a retried step has the same rows
-            progress.report_parts, rows = number + 1, []
+            progress.report_parts, rows = part_number + 1, []
         progress.report_rows = rows
 
     async def store_people(
@@ -184,17 +191,19 @@ class JobReports:
     ) -> AsyncGenerator[tuple[int, ItemResult], None]:
         """Yield the job's results with their indexes, starting at index `first`."""
         progress = msgspec.convert(record.value.state, ReportProgress)
-        number = 0
-        for index in range(progress.report_parts or 0):
-            part = await self._parts.get(record.document.organizer, _part_id(record.id, progress, index))
+        result_index = 0
+        for part_number in range(progress.report_parts or 0):
+            part = await self._parts.get(
+                record.document.organizer, _part_id(record.id, progress, part_number)
+            )
             for result in [] if part is None else part.value:
-                if number >= first:
-                    yield number, result
-                number += 1
+                if result_index >= first:
+                    yield result_index, result
+                result_index += 1
         for result in progress.report_rows or ():
-            if number >= first:
-                yield number, result
-            number += 1
+            if result_index >= first:
+                yield result_index, result
+            result_index += 1
 
     @Operation(
         "GET",
@@ -250,9 +259,9 @@ class JobReports:
         start_index = parse_cursor(query, "report", cursor_scope, int) or 0
         page = list[ItemResult]()
         next_cursor = None
-        async for number, result in self.results(record, start_index):
+        async for result_index, result in self.results(record, start_index):
             if len(page) == limit:
-                next_cursor = encode_cursor("report", cursor_scope, number)
+                next_cursor = encode_cursor("report", cursor_scope, result_index)
                 break
             if result.matches(result_filter):
                 page.append(result)

@@ -1,6 +1,11 @@
 """Reschedules an event, previews the effects, and updates its orders in a background job.
 
+When an organizer postpones a concert, `reschedule` submits a `ChangeEvent` command with the event's new
+settings (its spec). Existing orders must follow: bank transfers get a new deadline, and used tickets may
+become valid again. The job (`step`) submits a `FollowEvent` command for each such order.
+
 The job is stored before the event changes and waits for that change, so a crash cannot leave orders outdated.
+If the change is refused or never submitted, the job eventually gives up.
 """
 
 from __future__ import annotations
@@ -162,6 +167,7 @@ class RescheduleOperations:
         if event.status is EventStatus.ENDED and not has_just_ended(event, now_ms):
             raise Problem(Refusal.EVENT_ENDED)
         spec = _validate_new_times(old_spec, body, now_ms)
+        # A ticket lottery (draw) may have moved too, which is restricted once people have entered it.
         if (
             spec.draw != old_spec.draw
             and (view := await self._queries.event(event.id))
@@ -183,7 +189,8 @@ class RescheduleOperations:
         ):
             offer = with_full_refund(spec, now_ms).full_refund
             if offer and offer != old_spec.full_refund:
-                # The 0 is replaced by the command's time when the command is processed.
+                # The offer covers purchases up to `before_ms`. The 0 is replaced by the time at which the
+                # command is processed, so that orders placed until then are included.
                 spec = replace(spec, full_refund=replace(offer, before_ms=0))
         return spec
 
@@ -247,6 +254,7 @@ class RescheduleOperations:
 
         `moved_row_keys` names the rows of time slots that move.
         """
+        # A full refund for everybody costs as much as refunding a cancelled event.
         cancelled_event = replace(event, status=EventStatus.CANCELLED)
         async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
             people = len(all_addressees(order, NoticeKind.EVENT_CHANGED))
@@ -293,6 +301,7 @@ class RescheduleOperations:
 
 def _validate_new_times(old_spec: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
     """Validate the requested times, and return the spec with them. Raises `Problem`."""
+    # Without a requested end, the start stands in for it, and only faults of the start count.
     requested = Day("", body.starts_at, body.ends_at or body.starts_at)
     faults = check_period("", requested, old_spec.time_zone)
     _raise_first_fault(fault for fault in faults if body.ends_at or fault.field == "starts_local")

@@ -1,10 +1,11 @@
 """API operations that list the bookings of an event's time slots, and cancel slots.
 
-A background job cancels and refunds the bookings. The job is stored before the request closes the slots, and
-also closes them itself, so a crash cannot leave a booking in a cancelled slot. When a whole day is cancelled,
-the job also cancels tickets that are valid on no other day.
+A programme item, such as a guided tour, can have a row of slots with the keys `tour/1`, `tour/2` and so on. A
+booking is a ticket or add-on (in `registration.seats`) for one slot.
 
-`registration.seats` holds the tickets, `seat` is a ticket number, and `arrival` orders the registrations.
+Cancelling `tour/2` closes it for sale, and a background job (`step`) cancels and refunds its bookings. The
+job is stored first and also closes the slot itself, so a crash cannot leave a booking in a cancelled slot.
+When a whole day is cancelled, the job also cancels tickets that are valid on no other day.
 """
 
 from __future__ import annotations
@@ -95,6 +96,12 @@ class SlotOperations:
         problems=("unknown_event", "bad_cursor"),
     )
     async def bookings(self, query: Query, event: Event) -> SlotBookingPage:
+        """Return a page of bookings, sorted by the registration's arrival number and then by ticket number.
+
+        A page can end within a registration, so the cursor packs both numbers into one position. It is the
+        last booking shown if more were found than fit, and otherwise the start of the first unread
+        registration.
+        """
         limit = page_size(query)
         cursor = parse_cursor(query, "slots", event.id, int) or 0
         # Start at the cursor's own registration (hence `- 1`), which may have further tickets.
@@ -102,24 +109,25 @@ class SlotOperations:
             Filter(event.id, ACTIVE), cursor // _CURSOR_BASE - 1, limit + 1
         )
         prefix = f"{query['item']}/" if query.get("item") else ""
-        orders = [
-            order
-            for order in registrations[:limit]
-            if any(ticket.slot and ticket.slot.startswith(prefix) for ticket in order.seats)
+        with_slots = [
+            registration
+            for registration in registrations[:limit]
+            if any(ticket.slot and ticket.slot.startswith(prefix) for ticket in registration.seats)
         ]
-        people = await decrypt_registrations(self._vault, orders)
-        rows = {
-            position: row
-            for order, personal_data in zip(orders, people, strict=True)
-            for row in _bookings(event, order, personal_data)
-            if row.slot.startswith(prefix) and (position := order.arrival * _CURSOR_BASE + row.seat) > cursor
+        people = await decrypt_registrations(self._vault, with_slots)
+        by_position = {
+            position: booking
+            for registration, personal_data in zip(with_slots, people, strict=True)
+            for booking in _bookings(event, registration, personal_data)
+            if booking.slot.startswith(prefix)
+            and (position := registration.arrival * _CURSOR_BASE + booking.seat) > cursor
         }
-        page = sorted(rows)[:limit]
+        page = sorted(by_position)[:limit]
         next_position = registrations[limit].arrival * _CURSOR_BASE if len(registrations) > limit else None
-        if len(rows) > limit:
+        if len(by_position) > limit:
             next_position = page[-1]
         return SlotBookingPage(
-            [rows[key] for key in page],
+            [by_position[position] for position in page],
             encode_cursor("slots", event.id, next_position) if next_position else None,
         )
 
@@ -192,10 +200,10 @@ class SlotOperations:
         submit = self._system_commands.submit_named
         cached_event = await self._event_cache.latest(context.event)
         if not progress.closed:
-            is_pending = params.day is not None and not await submit(
+            is_day_pending = params.day is not None and not await submit(
                 cached_event, params.day, context.id, "day"
             )
-            if is_pending or not await self._close(context.event, params.slots):
+            if is_day_pending or not await self._close(context.event, params.slots):
                 raise Problem("unavailable")
             progress.closed = True
             return 0
@@ -206,11 +214,17 @@ class SlotOperations:
         if not page or finished_refusal(event):
             return None
         cancellations = [
-            (order, command) for order in page if (command := _next_cancel_command(event.spec, order))
+            (registration, command)
+            for registration in page
+            if (command := _next_cancel_command(event.spec, registration))
         ]
-        for order, command in cancellations:  # check the version: the holder may be swapping slots
+        for registration, command in cancellations:  # check the version: the holder may be swapping slots
             decided = await submit(
-                cached_event, command, context.id, f"{order.id} {order.version}", order.version
+                cached_event,
+                command,
+                context.id,
+                f"{registration.id} {registration.version}",
+                registration.version,
             )
             if decided is not None and decided.decision.refusal is Refusal.VERSION_CONFLICT:
                 continue  # changed meanwhile, as by a day's refund; the next step retries it
@@ -232,7 +246,10 @@ def _with_closed_slots(item: ProgrammeItem, keys: Collection[str]) -> ProgrammeI
 
 
 def _next_cancel_command(spec: EventSpec, registration: Registration) -> Cancel | None:
-    """The next command that takes the registration out of cancelled slots and days."""
+    """Return the next command that takes the registration out of cancelled slots and days, if any.
+
+    `Cancel` takes one ticket number, or None for the whole registration.
+    """
     numbers = tickets_in_slots(registration, closed_slots(spec, registration))
     numbers |= tickets_on_cancelled_days(spec, registration)
     if not numbers:
@@ -243,6 +260,7 @@ def _next_cancel_command(spec: EventSpec, registration: Registration) -> Cancel 
 
 
 def _bookings(event: Event, registration: Registration, people: PersonalData) -> Iterator[SlotBooking]:
+    """Yield the registration's bookings. An add-on's slot has its own check-in list, named after its row."""
     for index, ticket in enumerate(registration.seats):
         if not ticket.active or ticket.addon:
             continue

@@ -1,9 +1,9 @@
-"""The bulk actions that discontinue a ticket type or add-on (`category` in the API), such as a cancelled
-workshop.
+"""Helpers for the bulk job in `actions.py` that discontinues a ticket type or add-on.
 
-The type is taken off sale, and its holders get the organizer's message if there is one. Then `actions`
-cancels its tickets or moves them to another type: waitlisted ones first, so that nobody is promoted to a
-freed seat.
+Say a workshop is called off. For the preview, the job adds up `discontinuation_refund_minor`. Once the
+organizer confirms, `TicketDiscontinuation.prepare` takes the workshop off sale and mails their message to its
+attendees. The job then sends each registration's `discontinuation_requests`, which cancel the tickets or move
+them to another type. All changes go through Veltrix's own HTTP API, which calls a ticket type `category`.
 """
 
 from __future__ import annotations
@@ -79,9 +79,9 @@ def discontinuation_requests(
 def discontinuation_refund_minor(
     event: Event, registration: Registration, type_key: str, target_key: str
 ) -> int:
-    """By how much the discontinuation increases the refund due to this registration."""
-    before = statement_of(event, registration)
-    if not before.paid_minor:
+    """Return how much more becomes refundable, in minor units, by trying the change on a copy."""
+    balance_before = statement_of(event, registration)
+    if not balance_before.paid_minor:
         return 0
     target = event.spec.ticket_type(target_key)
     discontinued = {ticket.number for ticket in registration.active_tickets() if ticket.category == type_key}
@@ -94,8 +94,8 @@ def discontinuation_refund_minor(
         )
         return replace(ticket, active=False) if is_cancelled else ticket
 
-    after = statement_of(event, with_changed_tickets(event, registration, change))
-    return max(0, after.refundable_minor - before.refundable_minor)
+    balance_after = statement_of(event, with_changed_tickets(event, registration, change))
+    return max(0, balance_after.refundable_minor - balance_before.refundable_minor)
 
 
 class DiscontinuationProgress(ReportProgress):
@@ -141,7 +141,11 @@ class TicketDiscontinuation:
         return None
 
     async def _take_off_sale(self, context: AnyJobContext, type_key: str) -> None:
-        """End the ticket type's sale now, unless it has already ended."""
+        """End the ticket type's sale now, unless it has already ended.
+
+        The update replaces all ticket types, so it is conditional on the event's version, and retried after a
+        conflict. A future opening time is removed, because a sale cannot close before it opens.
+        """
         path = f"/v1/events/{context.event}"
         now_ms = self._clock.now_ms()
         for attempt in range(_ATTEMPTS):
@@ -153,10 +157,12 @@ class TicketDiscontinuation:
             ticket_type["closes_at"] = format_timestamp(now_ms)
             if ticket_type.get("opens_at") and ticket_type["opens_at"] >= ticket_type["closes_at"]:
                 ticket_type["opens_at"] = None
-            version, key = event["version"], f"off-sale-{attempt}-{event['version']}"
+            version, idempotency_key = event["version"], f"off-sale-{attempt}-{event['version']}"
             body = {"categories": ticket_types}
             try:
-                await self._api_client.send(context, "PATCH", path, body, item_key=key, version=version)
+                await self._api_client.send(
+                    context, "PATCH", path, body, item_key=idempotency_key, version=version
+                )
             except Problem as problem:
                 if problem.status not in (409, 412):  # somebody else changed the event
                     raise

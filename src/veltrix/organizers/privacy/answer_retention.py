@@ -1,13 +1,15 @@
 """Deletes the form answers of an event when the retention period set by its organizer has passed.
 
-Consents are kept as proof. Every process of the registration service polls for such events and starts a
-background job.
+Ada's dietary needs are encrypted together with her name, in a payload (`box`) that has its own key. The
+payload is in an immutable log, so only destroying the key deletes them. A background job therefore:
 
-Answers are part of encrypted payloads (`box`) in the immutable command log, so they can only be deleted by
-destroying their keys in the vault. The job first stores each registration again without answers under a new
-key, using the `RemoveAttendee` command. It then assigns the old keys to a fictitious person and erases that
-person. Because this is an ordinary erasure, log, ledger and audit stay valid, and a restored vault is cleaned
-again. Notes and tags become unreadable, and bank details move to the new keys.
+1. Stores her data again under a new key, without answers but with her consents, which are kept as proof. The
+command for replacing a payload is `RemoveAttendee`; despite its name, nobody is removed here.
+2. Assigns the old keys to a fictitious person, and erases that person. Because this is an ordinary erasure,
+audits accept the missing keys, and a key store restored from backup is cleaned again.
+
+The organizer's notes and tags become unreadable with the old keys, and bank details move to the new ones.
+Every process of the registration service polls for events that are due.
 """
 
 from __future__ import annotations
@@ -198,8 +200,9 @@ class AnswerRetention:
     ) -> bool:
         """Remove the answers of one registration. Returns False if it has changed since it was read.
 
-        A registration with notes gets new keys even if it has no answers, so that the notes become
-        unreadable.
+        The contact, each guest (by ticket number) and each former holder has a separate payload. Every
+        replacement raises the registration's version by one, which the next command must expect. A
+        registration with notes gets new keys even if it has no answers, so that the notes become unreadable.
         """
         version = registration.version
         form = cached_event.event.spec.form
@@ -228,17 +231,17 @@ class AnswerRetention:
         self, cached_event: CachedEvent, registration: Registration, data: Person, ticket_number: int | None
     ) -> RemoveAttendee:
         """Build the command that replaces the data of a registration or of one ticket, under a new key."""
-        payload, person = registration.box, registration.person
+        payload, person_hash = registration.box, registration.person
         if ticket_number is not None:
             (guest_ticket,) = (
                 candidate for candidate in registration.seats if candidate.number == ticket_number
             )
             assert guest_ticket.box is not None, "its data was read"
             payload = guest_ticket.box
-            person = person if guest_ticket.person is UNSET else guest_ticket.person
+            person_hash = person_hash if guest_ticket.person is UNSET else guest_ticket.person
         encrypted = await self._encrypt(cached_event, registration, data, payload)
         return RemoveAttendee(
-            registration.id, person, encrypted, UNSET if ticket_number is None else ticket_number
+            registration.id, person_hash, encrypted, UNSET if ticket_number is None else ticket_number
         )
 
     async def _encrypt(
@@ -257,32 +260,37 @@ class AnswerRetention:
         )
 
     async def _destroy_unused_keys(self, cached_event: CachedEvent, context: _Context) -> None:
-        """Destroy all keys of the event that no registration uses any more."""
-        _, end = await self._ports.log.bounds(cached_event.partition)
-        await self._commands.wait_until_decided(cached_event.partition, end)
+        """Destroy all keys of the event that no registration uses any more.
+
+        The log is scanned only up to its present end, once all of that is processed. The key of a command
+        that is still waiting would look unused.
+        """
+        _, end_offset = await self._ports.log.bounds(cached_event.partition)
+        await self._commands.wait_until_decided(cached_event.partition, end_offset)
         # Make the following reads current: stale data could make a key look unused.
         await self._ports.queries.sync_reads()
-        used = await self._used_keys(cached_event)
-        keys: dict[str, str] = {}
+        used_key_ids = await self._used_keys(cached_event)
+        unused_keys: dict[str, str] = {}
         async for payloads in stored_payloads(
-            self._ports, cached_event.partition, [cached_event.event.id], offset=0, end=end
+            self._ports, cached_event.partition, [cached_event.event.id], offset=0, end=end_offset
         ):
-            keys |= {
-                payload.key_id: payload.command for _, payload, _, _ in payloads if payload.key_id not in used
+            unused_keys |= {
+                payload.key_id: payload.command
+                for _, payload, _, _ in payloads
+                if payload.key_id not in used_key_ids
             }
             await context.throttle()  # let waiting requests run
-            if len(keys) >= limits.KEYS_DESTROYED_AT_ONCE:
-                await self._destroy(cached_event, keys, context)
-                keys = {}
-        await self._destroy(cached_event, keys, context)
+            if len(unused_keys) >= limits.KEYS_DESTROYED_AT_ONCE:
+                await self._destroy(cached_event, unused_keys, context)
+                unused_keys = {}
+        await self._destroy(cached_event, unused_keys, context)
 
     async def _used_keys(self, cached_event: CachedEvent) -> set[str]:
         registrations = all_registrations(self._ports.queries, Filter(cached_event.event.id))
         return {payload.key_id async for registration in registrations for payload in registration.boxes()}
 
     async def _destroy(self, cached_event: CachedEvent, keys: dict[str, str], context: _Context) -> None:
-        """Destroy the keys that still exist, by attributing them to a fictitious person and erasing that
-        person.
+        """Destroy the keys that still exist, by erasing a fictitious person to whom they are attributed.
 
         `keys` maps each key id to the id of the command that used it. Each batch of keys gets its own
         fictitious person, because a repeated erasure has no effect.

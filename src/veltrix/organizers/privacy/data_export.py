@@ -1,12 +1,13 @@
-"""Exports all stored data about a person, for data access requests: registrations, commands with their
-decisions, notices (such as mails) and mail preferences, and what each store in `stores.py` adds.
+"""Exports all stored data about a person, for data access requests.
 
-Organizers search by e-mail address. Ticket holders use the secret link of a registration, an order or a
-ticket. They get only the data that this link gives access to, because it does not prove that they own the
-address.
+If Ada asks the organizer, `by_email` searches all their events for her address. If she uses the secret link
+from her ticket mail, `by_link` exports only what that link gives access to, because a link does not prove
+that she owns the address.
 
-A `SubjectEventData` is the person's data in one event, and a `person` string is the keyed hash of their
-address. In stored fields, `seat` is a ticket number, `seats` are tickets, and `box` is an encrypted payload.
+For each event, `find_presence` looks up her "presence" (`SubjectEventData`) by a keyed hash of her address:
+her registrations, and her requests with their outcomes (decisions). This module decrypts their personal data
+(`box`), adds her mails (notices), and fills the `Kept*` response schemas. Each store in `stores.py` then adds
+its own data, such as invoices. In stored fields, `seat` is a ticket number and `seats` are tickets.
 """
 
 from __future__ import annotations
@@ -172,11 +173,10 @@ class PersonalDataExportOperations:
     async def _other_occurrences(
         self, access: RegistrationAccess, email: str
     ) -> AsyncIterator[tuple[Registration, str, str]]:
-        """Yield (registration, order id, person hash) for the order's other occurrences, including rebooked
-        and transferred ones.
+        """Yield (registration, order id, person hash) for the order's other dates in an event series.
 
-        The buyer's address must match `email`, because an address correction updates the registrations one at
-        a time.
+        An order has one registration for each date, and keeps those that were rebooked or given away. The
+        buyer's address must match `email`, because an address correction updates them one at a time.
         """
         linked_registration = access.registration
         organizer = access.cached_event.event.organizer
@@ -205,11 +205,11 @@ class PersonalDataExportOperations:
                 yield other, access.order, hashes.person(canonical_email(email) or "")
 
     async def _export_order(
-        self, registration: Registration, order: str, person: str
+        self, registration: Registration, order: str, person_hash: str
     ) -> tuple[KeptEvent, SubjectEventData]:
         """Export what one registration stores about an order's buyer, who may have transferred it."""
         cached_event = await self._event_cache.find(registration.event)
-        presence = await find_presence(self._queries, cached_event, person, registration.id)
+        presence = await find_presence(self._queries, cached_event, person_hash, registration.id)
         presence.orders = {order}
         held_registrations = [registration] if order == order_of(registration) else []
         return await self._export_person(presence, held_registrations, by_link=True), presence
@@ -303,13 +303,13 @@ class PersonalDataExportOperations:
             if access.seat == (ticket.number if ticket.addon is UNSET else ticket.addon.ticket)
         ]
         export = KeptEvent(
-            cached_event.event.id,
-            cached_event.event.spec.title.best(""),
-            person_hash,
-            [],
-            await self._export_decisions(cached_event.event.id, decisions),
-            await self._export_notices(registration.id, person_hash, decisions),
-            list(self._export_tickets(registration, decrypted, ticket_numbers)),
+            event=cached_event.event.id,
+            title=cached_event.event.spec.title.best(""),
+            person=person_hash,
+            registrations=[],
+            decisions=await self._export_decisions(cached_event.event.id, decisions),
+            notices=await self._export_notices(registration.id, person_hash, decisions),
+            seats=list(self._export_tickets(registration, decrypted, ticket_numbers)),
         )
         own_tickets = tuple(ticket for ticket in registration.seats if ticket.number in ticket_numbers)
         return export, SubjectEventData(
@@ -331,25 +331,25 @@ class PersonalDataExportOperations:
             if ticket.number in numbers and ticket_out.attendee:
                 code = signer.ticket(registration.event, ticket.number, ticket.holder)
                 yield KeptSeat(
-                    registration.id,
-                    registration.status.value,
-                    ticket.number,
-                    ticket.category,
-                    ticket_out.price,
-                    ticket_out.status,
-                    code if confirmed and ticket.active and ticket.admits else None,
-                    ticket_out.checked_in_at or None,
-                    ticket_out.attendee.name,
-                    ticket_out.attendee.email,
-                    ticket_out.answers or {},
-                    ticket_out.spot,
+                    registration=registration.id,
+                    registration_status=registration.status.value,
+                    number=ticket.number,
+                    category=ticket.category,
+                    price=ticket_out.price,
+                    status=ticket_out.status,
+                    ticket=code if confirmed and ticket.active and ticket.admits else None,
+                    checked_in_at=ticket_out.checked_in_at or None,
+                    name=ticket_out.attendee.name,
+                    email=ticket_out.attendee.email,
+                    answers=ticket_out.answers or {},
+                    spot=ticket_out.spot,
                 )
 
     async def _export_person(
         self, presence: SubjectEventData, registrations: Sequence[Registration], *, by_link: bool
     ) -> KeptEvent:
         """Export the registrations that the person holds, with the person's requests and notices."""
-        cached_event, person, decisions = presence.cached_event, presence.person, presence.decisions
+        cached_event, person_hash, decisions = presence.cached_event, presence.person, presence.decisions
         decrypted = await decrypt_registrations(self._vault, registrations)
         rows = [
             row_out(
@@ -369,15 +369,15 @@ class PersonalDataExportOperations:
             if (registration_id := registration_of(*decided)) is not None
         }
         return KeptEvent(
-            cached_event.event.id,
-            cached_event.event.spec.title.best(""),
-            person,
-            rows,
-            await self._export_decisions(cached_event.event.id, decisions),
-            [
+            event=cached_event.event.id,
+            title=cached_event.event.spec.title.best(""),
+            person=person_hash,
+            registrations=rows,
+            decisions=await self._export_decisions(cached_event.event.id, decisions),
+            notices=[
                 notice
                 for registration_id in sorted(registration_ids)
-                for notice in await self._export_notices(registration_id, person, decisions)
+                for notice in await self._export_notices(registration_id, person_hash, decisions)
             ],
         )
 
@@ -389,23 +389,21 @@ class PersonalDataExportOperations:
         data = await decrypt_payloads(self._vault, event, payloads)
         return [
             KeptDecision(
-                decision.kind,
-                decision.outcome.value,
-                None if decision.refusal is None else decision.refusal.value,
-                registration_of(decision, fact),
-                format_timestamp(decision.log_time_ms),
-                decision.partition,
-                decision.offset,
-                None if person is None else _with_displayed_answers(person),
-                payload is not None and person is None,
+                request=decision.kind,
+                outcome=decision.outcome.value,
+                refusal=None if decision.refusal is None else decision.refusal.value,
+                registration=registration_of(decision, fact),
+                decided_at=format_timestamp(decision.log_time_ms),
+                partition=decision.partition,
+                offset=decision.offset,
+                data=None if person is None else _with_displayed_answers(person),
+                erased=payload is not None and person is None,
             )
             for (decision, fact), payload, person in zip(decisions, payloads, data, strict=True)
         ]
 
     async def _payload_of(self, decision: Decision, fact: NumberedFact | None) -> EncryptedPayload | None:
-        """Return the encrypted personal data of a decided command, taken from the changes (facts) that it
-        caused.
-        """
+        """Return a request's encrypted personal data, from the recorded change (fact) that it caused."""
         registration = None if fact is None else fact.fact.registration
         if fact is None or registration is None or not decision.key_id:
             return None
@@ -417,29 +415,32 @@ class PersonalDataExportOperations:
         return next((payload for payload in registration.boxes() if payload.key_id == key_id), None)
 
     async def _export_notices(
-        self, registration: str, person: str, decisions: Iterable[tuple[Decision, NumberedFact | None]]
+        self,
+        registration_id: str,
+        person_hash: str,
+        decisions: Iterable[tuple[Decision, NumberedFact | None]],
     ) -> list[KeptNotice]:
         """Notices to this person about a registration, found by their hash or by their keys."""
         keys = {key for decision, _ in decisions for key in split_keys(decision.key_id)}
         notices: list[KeptNotice] = []
         async for delivery in all_deliveries(
-            self._notification_ports.deliveries, NoticeFilter(registration=registration)
+            self._notification_ports.deliveries, NoticeFilter(registration=registration_id)
         ):
             notice = delivery.notice
-            is_recipient = notice.recipient == person or notice.key_id in keys
+            is_recipient = notice.recipient == person_hash or notice.key_id in keys
             if notice.to_endpoint or not is_recipient:
                 continue
             attempts = await self._notification_ports.deliveries.attempts(notice.id)
             # `delivery.told` is the delivery status as the API shows it.
             notices.append(
                 KeptNotice(
-                    notice.id,
-                    notice.kind,
-                    notice.channel,
-                    registration,
-                    delivery.told,
-                    format_timestamp(notice.created_ms),
-                    [
+                    id=notice.id,
+                    kind=notice.kind,
+                    channel=notice.channel,
+                    registration=registration_id,
+                    status=delivery.told,
+                    created_at=format_timestamp(notice.created_ms),
+                    attempts=[
                         KeptAttempt(
                             attempt.number,
                             format_timestamp(attempt.started_ms),
@@ -448,7 +449,7 @@ class PersonalDataExportOperations:
                         )
                         for attempt in attempts
                     ],
-                    await self._message_texts(notice),
+                    message=await self._message_texts(notice),
                 )
             )
         return notices
