@@ -1,8 +1,10 @@
-"""API operations on a whole booking (several occurrences of a series booked at once): read it, pay for it,
-cancel it, and decide on its refund.
+"""API operations that read, pay, cancel and refund a whole booking.
 
-The API calls an occurrence a "date", and a booking "dates together". Each occurrence has its own
-registration; `access` is the caller's access to the registration in the request path.
+A buyer who books four evenings of a weekly class at once gets four registrations, one per occurrence of the
+series. Together they form a booking. The API calls an occurrence a "date", and a booking "dates together".
+
+The request path names any one of these registrations. The caller is either the buyer, with a secret link
+(`access.link`), or the organizer, with an API key that may be restricted to certain events.
 """
 
 from __future__ import annotations
@@ -155,7 +157,7 @@ class BookingPaymentOperations:
     )
     async def pay(self, request: HttpRequest, key: ApiKey, body: PaymentBody) -> DatesTogetherOut:
         validate_payment(body)
-        if body.seat:
+        if body.seat:  # a ticket number applies only to a single registration
             raise invalid_body(FieldFault("/seat", "unknown_field"))
         access = await self._registrations.resolve(request)
         await self._require_access_to_all_dates(request, access)
@@ -227,7 +229,10 @@ class BookingPaymentOperations:
     async def _prepare_reversal(
         self, key: ApiKey, access: RegistrationAccess, body: PaymentBody, idempotency_key: str
     ) -> SharedPayment:
-        """Build the reversal of a mistaken payment. Raises `Problem` if it is invalid and not a retry."""
+        """Build the reversal of a payment that was recorded by mistake. `body.amount_minor` is negative.
+
+        Raises `Problem` if it is invalid. A retry is not validated, since the money may already be reversed.
+        """
         if body.payment is UNSET:
             raise invalid_body(FieldFault("/payment", "missing"))
         registration = access.registration
@@ -240,20 +245,20 @@ class BookingPaymentOperations:
         # The payment may be split among dates that the buyer still holds and dates that they transferred.
         _, held, transferred = await self._actions.booking_lookup.order_occurrences(registration)
         shares = [
-            line
+            share
             for booked in (*held, *transferred)
-            for line in booked.statement.payments
-            if line.payment.id == body.payment
+            for share in booked.statement.payments
+            if share.payment.id == body.payment
         ]
-        lines = {line.registration: line for line in shares if line.reversible_minor}
-        reversible_minor = sum(line.reversible_minor for line in lines.values())
-        if registration.id not in lines or reversible_minor < -body.amount_minor:
+        reversible_shares = {share.registration: share for share in shares if share.reversible_minor}
+        reversible_minor = sum(share.reversible_minor for share in reversible_shares.values())
+        if registration.id not in reversible_shares or reversible_minor < -body.amount_minor:
             raise reversal_problem(shares, -body.amount_minor)
         await self._submitter.gateway.require_rules(access.cached_event.partition, Since.JOURNAL)
-        line = lines[registration.id]
+        share = reversible_shares[registration.id]
         # A reversed transfer from a bank statement returns to the review queue, to be assigned again.
-        if is_imported_reference(line.payment.reference):
-            await self._transfers.reopen(access.cached_event.event, line, -body.amount_minor, reversal_id)
+        if is_imported_reference(share.payment.reference):
+            await self._transfers.reopen(access.cached_event.event, share, -body.amount_minor, reversal_id)
         return reversal
 
     async def _require_access_to_all_dates(self, request: HttpRequest, access: RegistrationAccess) -> None:
@@ -266,24 +271,25 @@ class BookingPaymentOperations:
     async def _booking_out(self, request: HttpRequest, access: RegistrationAccess) -> DatesTogetherOut:
         """Build the response from the current state of the occurrences that the caller may see."""
         registration = await self._queries.registration(access.registration.id) or access.registration
-        order = await self._actions.booking_lookup.order_occurrences(registration)
-        visible = occurrences = order.held
+        booking = await self._actions.booking_lookup.order_occurrences(registration)
+        visible = occurrences = booking.held
         if access.link is None and request.key is not None:
             visible = [booked for booked in occurrences if request.key.can_access_event(booked.event.id)]
             transferred = [
-                booked for booked in order.transferred if request.key.can_access_event(booked.event.id)
+                booked for booked in booking.transferred if request.key.can_access_event(booked.event.id)
             ]
-            order = order._replace(held=visible, transferred=transferred)
+            booking = booking._replace(held=visible, transferred=transferred)
         body = DatesTogetherOut(
-            [
+            dates=[
                 self._occurrence_out(booked, with_link=access.link is not None)
                 for booked in visible
                 if is_active_or_unsettled(booked) or booked.registration.id == registration.id
             ],
-            registration.seats[0].currency,
-            order.total_minor,
-            order.due_minor,
+            currency=registration.seats[0].currency,
+            total_minor=booking.total_minor,
+            due_minor=booking.due_minor,
         )
+        # These fields describe the whole booking, so the caller must be allowed to see all of it.
         if len(visible) == len(occurrences) > 1:
             body.given_up = all_cancelled(visible) or UNSET
             body.refund = _refund_out(await self._actions.booking_lookup.refund_group(registration))
@@ -293,20 +299,21 @@ class BookingPaymentOperations:
         registration = booked.registration
         spec = booked.event.spec
         return DateTogetherOut(
-            registration.id,
-            registration.event,
-            _text(spec.title),
-            spec.starts_local,
-            registration.status,
-            booked.statement.total_minor,
-            booked.due_minor,
-            booked.is_event_cancelled,
-            spec.ends_ms() <= self._clock.now_ms(),
-            self._signer.link(registration.id, registration.holder) if with_link else UNSET,
+            registration=registration.id,
+            event=registration.event,
+            title=_text(spec.title),
+            starts_at=spec.starts_local,
+            status=registration.status,
+            total_minor=booked.statement.total_minor,
+            due_minor=booked.due_minor,
+            called_off=booked.is_event_cancelled,
+            over=spec.ends_ms() <= self._clock.now_ms(),
+            link=self._signer.link(registration.id, registration.holder) if with_link else UNSET,
         )
 
 
 def _refund_out(cancelled: list[BookedOccurrence]) -> DatesRefundOut | UnsetType:
+    """Summarize the joint refund of several cancelled occurrences; UNSET if there is none."""
     statement = booking_statement(cancelled)
     if len(cancelled) == 1 or not statement.refundable_minor:
         return UNSET
@@ -316,7 +323,10 @@ def _refund_out(cancelled: list[BookedOccurrence]) -> DatesRefundOut | UnsetType
         if line.refundable_minor
     )
     return DatesRefundOut(
-        statement.refundable_minor, bool(statement.undecided_minor), statement.undecided_minor, is_online
+        refund_minor=statement.refundable_minor,
+        undecided=bool(statement.undecided_minor),
+        keepable_minor=statement.undecided_minor,
+        online=is_online,
     )
 
 

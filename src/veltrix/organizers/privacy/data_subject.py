@@ -1,9 +1,8 @@
-"""Identifies the person whose data is exported or erased, and finds their registrations, orders and
-encryption keys.
+"""Finds the registrations, orders and encryption keys of a person whose data is exported or erased (GDPR).
 
-Each event knows a person by a keyed hash of their e-mail address (`person`). The search starts from the
-decisions stored under this hash. A decision is the outcome of a command, and its fact is the change that
-resulted.
+Current registrations are not enough. If Ada registers and then transfers her ticket to Bob, the registration
+is Bob's, but the log still has Ada's encrypted data, and her order may be owed a refund. The search therefore
+starts from her history: the outcomes ("decisions") of all commands stored under the hash of her address.
 """
 
 from __future__ import annotations
@@ -30,6 +29,7 @@ _ATTRIBUTE_KEY_KIND: Final = KIND_OF[AttributeKey]
 """The kind of the command that assigns an encryption key to a person before their erasure."""
 
 DecisionWithFact = tuple[Decision, NumberedFact | None]
+"""A command's outcome, and the resulting change, if any, which may include a snapshot of the registration."""
 
 
 @dataclass(slots=True)
@@ -68,16 +68,18 @@ class SubjectEventData:
         ]
 
     def holder_versions(self, registration: Registration) -> set[int]:
-        """Return the holder versions during which the person held the registration.
+        """Return the values of the counter `registration.holder` during which the person held the
+        registration.
 
-        The counter `registration.holder` rises with each transfer or address correction, and
-        `registration.corrected` lists the versions that a correction began. If it lists 2, then version 1 had
-        a wrong address. That version is excluded, because the person only received somebody else's mail.
+        The counter rises whenever the contact changes. If Ada registers (1) and transfers the ticket to Bob
+        (2), her result is {1}. If version 2 is in `registration.corrected`, it instead corrected a mistyped
+        address. Version 1 is then excluded, because the owner of that address only received somebody else's
+        mail.
         """
-        holders = {
+        versions = {
             snapshot.holder for snapshot in self.registration_snapshots() if snapshot.id == registration.id
         }
-        return {holder for holder in holders if holder + 1 not in (registration.corrected or ())}
+        return {version for version in versions if version + 1 not in (registration.corrected or ())}
 
     def statement(self, registration: Registration) -> Statement:
         """Return the person's share of the registration's charges, payments and refunds."""
@@ -120,8 +122,8 @@ async def find_presence(
     queries: Queries, cached_event: CachedEvent, person: str, registration_id: str = ""
 ) -> SubjectEventData:
     """Find a person's data in an event, or only in one registration if `registration_id` is given."""
-    event = cached_event.event.id
-    history = [decided async for decided in history_of(queries, event, person)]
+    event_id = cached_event.event.id
+    history = [decided async for decided in history_of(queries, event_id, person)]
     decisions = [
         decided
         for decided in history
@@ -131,31 +133,38 @@ async def find_presence(
     registrations: dict[str, Registration] = {}
     if not registration_id:
         registrations = {
-            row.id: row async for row in all_registrations(queries, Filter(event, person=person))
+            held.id: held async for held in all_registrations(queries, Filter(event_id, person=person))
         }
     # A decision's `subject` is the id of what the command was about, usually a registration.
-    for subject in dict.fromkeys([registration_id, *(decision.subject for decision, _ in decisions)]):
-        is_new = subject not in registrations and is_id(REGISTRATION, subject)
-        if is_new and (registration := await queries.registration(subject)) is not None:
-            registrations[subject] = registration
+    for subject_id in dict.fromkeys([registration_id, *(decision.subject for decision, _ in decisions)]):
+        is_new = subject_id not in registrations and is_id(REGISTRATION, subject_id)
+        if is_new and (registration := await queries.registration(subject_id)) is not None:
+            registrations[subject_id] = registration
     # Add the registrations to which tickets were transferred.
     for origin in list(registrations.values()):
         registrations |= {target.id: target for target in await follow_transfers(queries, origin)}
-    orders = {
-        order for registration in registrations.values() for order in orders_of_person(registration, person)
+    order_ids = {
+        order_id
+        for registration in registrations.values()
+        for order_id in orders_of_person(registration, person)
     }
     all_keys = [key for decision, _ in history for key in split_keys(decision.key_id)]
     return SubjectEventData(
-        cached_event, person, decisions, list(registrations.values()), orders, all_keys=all_keys
+        cached_event, person, decisions, list(registrations.values()), order_ids, all_keys=all_keys
     )
 
 
 async def earlier_contacts(queries: Queries, event: str, person: str) -> AsyncIterator[BuyerContact]:
-    """The person's contact data from before their address was corrected to the present one."""
+    """Yield the person's contact data from before their address was corrected to the present one.
+
+    Corrections can form a chain: after a@ was corrected to b@ and then to c@, a search for c@ yields both.
+    """
+    # Pairs of an address hash and a registration id, or "" for any. An earlier address counts only for the
+    # corrected registration, because that address may belong to a stranger with other registrations.
     queue = [(person, "")]
     for later_person, registration_id in queue:
-        async for decision, numbered in history_of(queries, event, later_person):
-            correction = None if numbered is None else await corrected_buyer(queries, numbered.fact)
+        async for decision, numbered_fact in history_of(queries, event, later_person):
+            correction = None if numbered_fact is None else await corrected_buyer(queries, numbered_fact.fact)
             if correction is not None and registration_id in ("", decision.subject):
                 previous_contact = correction[0]
                 yield previous_contact
@@ -164,4 +173,5 @@ async def earlier_contacts(queries: Queries, event: str, person: str) -> AsyncIt
 
 
 def registration_of(decision: Decision, fact: NumberedFact | None) -> str | None:
+    """Return the id of the registration that the command changed, if any."""
     return None if fact is None or fact.fact.registration is None else decision.subject

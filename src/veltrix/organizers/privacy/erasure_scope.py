@@ -1,9 +1,11 @@
-"""Finds the events that an erasure covers: the requested event, and the others that the person's orders
-extend to through multi-date bookings, rebookings and passes.
+"""Finds the events from which a person's data must be erased on request (GDPR).
 
-An erasure deletes one person's data on request (GDPR). The person's data in one event is called a presence
-(`SubjectEventData`). Each event identifies people by its own hash of their e-mail address, in the field
-`person`. A guest registration is somebody else's registration in which the person has a ticket.
+The request names one event, but a purchase can span several. If Ada booked three evenings of a class
+together, erasing her from the first must cover all three. The same applies to rebookings and passes, and if
+she is only a guest in somebody else's registration.
+
+Her data in one event is called a presence. Each event knows her by a different hash of her address
+(`person`), so the hash is computed again for every event that is found.
 """
 
 from __future__ import annotations
@@ -69,15 +71,14 @@ class ErasureScopeFinder:
     async def find_without_address(
         self, api_key: ApiKey, cached_event: CachedEvent, sale: Registration
     ) -> ErasureScope:
-        """Find the scope for a box-office buyer without an address, whose hash differs in each
-        registration.
-        """
+        """Find the scope for a box-office buyer who gave no address, and so has a hash per registration."""
         presences = [await find_presence(self._queries, cached_event, sale.person)]
         buyer = buyer_in(sale, order_of(sale))
         for contact in await self._related_purchases.contacts_of(buyer) if buyer else ():
             other_event = await self._event_cache.find(contact.registration.event)
-            (person,) = await decrypt_payloads(self._vault, other_event.event.id, [contact.box])
-            if person is None or not person.email:
+            (contact_data,) = await decrypt_payloads(self._vault, other_event.event.id, [contact.box])
+            # A contact with an address is not this anonymous buyer, and is left alone.
+            if contact_data is None or not contact_data.email:
                 presences.append(await find_presence(self._queries, other_event, contact.person))
         return await self._build_scope(api_key, None, *presences)
 
@@ -104,46 +105,51 @@ class ErasureScopeFinder:
 
     async def _find_presences(self, cached_event: CachedEvent, email: str) -> list[SubjectEventData]:
         """Find the person's data in the requested event, then in every event that their purchases lead to."""
-        matches = email_matcher(email)
-        event = cached_event.event.id
+        is_persons_email = email_matcher(email)
+        event_id = cached_event.event.id
         requested = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))
         async for registration, _, _ in find_registrations(
-            self._queries, self._vault, Filter(event), matches
+            self._queries, self._vault, Filter(event_id), is_persons_email
         ):
             if registration.person != requested.person:
                 requested.guest_registrations.append(registration)
-        presences = {event: requested}
+        presence_by_event = {event_id: requested}
         queue = list(_purchases(requested))
         visited = set[tuple[str, str]]()
         # A breadth-first search: each newly found event adds its purchases to the queue.
-        for buyer in queue:
-            if (buyer.registration.id, buyer.order) in visited:
+        for purchase in queue:
+            if (purchase.registration.id, purchase.order) in visited:
                 continue
-            for contact in await self._related_purchases.contacts_of(buyer):
+            for contact in await self._related_purchases.contacts_of(purchase):
                 registration = contact.registration
                 visited.add((registration.id, contact.order))
-                if (presence := presences.get(registration.event)) is None:
+                if (presence := presence_by_event.get(registration.event)) is None:
                     other_event = await self._event_cache.find(registration.event)
                     presence = await find_presence(
                         self._queries, other_event, other_event.hashes.person(email)
                     )
-                    presences[registration.event] = presence
+                    presence_by_event[registration.event] = presence
                     queue += _purchases(presence)
+                # The registration is somebody else's. Only its decrypted data shows whether the person is a
+                # guest in it.
                 if registration.person != presence.person:
                     (decrypted,) = await decrypt_registrations(self._vault, [registration])
-                    if ticket_numbers_of_person(registration, decrypted, matches):
+                    if ticket_numbers_of_person(registration, decrypted, is_persons_email):
                         presence.guest_registrations.append(registration)
         return [
             presence
-            for presence in presences.values()
+            for presence in presence_by_event.values()
             if presence is requested or presence.decisions or presence.guest_registrations
         ]
 
     async def _earlier_emails(self, presence: SubjectEventData) -> list[str]:
-        event = presence.cached_event.event.id
+        """Return the addresses that were later corrected to the person's present one."""
+        event_id = presence.cached_event.event.id
         # `box` is a contact's encrypted personal data.
-        payloads = [contact.box async for contact in earlier_contacts(self._queries, event, presence.person)]
-        people = await decrypt_payloads(self._vault, event, payloads)
+        payloads = [
+            contact.box async for contact in earlier_contacts(self._queries, event_id, presence.person)
+        ]
+        people = await decrypt_payloads(self._vault, event_id, payloads)
         return [person.email for person in people if person is not None and person.email]
 
 

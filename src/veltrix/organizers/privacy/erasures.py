@@ -1,11 +1,15 @@
-"""Erases a person's data from an event, and from the other events that their orders extend to
-(`erasure_scope.py`).
+"""Erases a person's data from an event, and from the related events that `erasure_scope.py` finds.
 
-The command log is immutable, so an erasure destroys the keys of the person's encrypted payloads (`box`). The
-`ErasePerson` command destroys the keys recorded under the keyed hash of an address (`person`). This module
-searches the log for further keys, and first assigns them to that hash with `AttributeKey`. If the person is
-an attendee in another contact's data, that data is re-encrypted without them under a new key. The stores in
-`stores.py` delete the rest.
+The command log is immutable, but each payload of personal data (`box`) in it has its own encryption key.
+`ErasePerson` destroys the keys recorded under the hash of the person's address (`person`). That misses data
+under other hashes. If Bob registered Ada as an attendee, erasing Ada takes these steps:
+
+1. Search the log for payloads that mention Ada, which finds Bob's.
+2. Store Bob's data again without Ada, under a new key (`RemoveAttendee`).
+3. Assign ("attribute") Bob's old key to Ada's hash (`AttributeKey`).
+4. Submit `ErasePerson`, which now destroys that key too.
+
+Data outside the log is deleted by the stores in `stores.py`.
 """
 
 from __future__ import annotations
@@ -56,6 +60,7 @@ from veltrix.web.signatures import Query
 
 _ERASE_ROUTE: Final = "POST /v1/events/{event}/erasures"
 _ATTEMPTS: Final = 5
+"""The most searches of the log per event. A search is repeated if the data has changed meanwhile."""
 
 
 class EraseBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -204,15 +209,17 @@ class ErasureOperations:
                 await self.erase_in_stores(scope.subject)
                 trace = request.trace
                 gateway = self._submitter.gateway
-                hashes = await self._attribute_keys(
+                hash_by_event = await self._attribute_keys(
                     [*scope.readable_events, cached_event], email, trace, rotations
                 )
-                envelope.body = await self._build_erasure_command(cached_event, hashes[cached_event.event.id])
+                envelope.body = await self._build_erasure_command(
+                    cached_event, hash_by_event[cached_event.event.id]
+                )
                 # Erase the requested event last, so that a retry can still find the person there.
                 for other_event in scope.readable_events:
                     other_envelope = self._envelope(identity, other_event, other_event.hashes.person(email))
                     other_envelope.body = await self._build_erasure_command(
-                        other_event, hashes[other_event.event.id]
+                        other_event, hash_by_event[other_event.event.id]
                     )
                     await gateway.append_and_wait(
                         other_envelope, other_event.partition, gateway.wait_default_s, trace
@@ -316,9 +323,7 @@ class ErasureOperations:
         return self._submitter.envelope(identity, cached_event, ErasePerson(person), content)
 
     async def _build_erasure_command(self, cached_event: CachedEvent, person: str) -> ErasePerson:
-        """Build the erasure command, which also withdraws the person's applications if the rules support
-        that.
-        """
+        """Build the command. Under recent business rules, it also withdraws the person's applications."""
         application_filter = Filter(
             cached_event.event.id, frozenset({RegistrationStatus.APPLIED}), person=person
         )
@@ -328,7 +333,7 @@ class ErasureOperations:
         if applications and await self._submitter.gateway.has_rules(
             cached_event.partition, Since.ERASURE_WITHDRAWS_APPLICATIONS
         ):
-            return ErasePerson(person, tuple(order.id for order in applications))
+            return ErasePerson(person, tuple(application.id for application in applications))
         return ErasePerson(person)
 
     async def erase_in_stores(self, subject: DataSubject) -> None:
@@ -341,10 +346,12 @@ class ErasureOperations:
         """Record which keys protect data of this address, so that the erasure destroys exactly these keys.
 
         Returns the hash to erase, by event id. Raises `Problem` if the keys cannot be recorded now. Each log
-        partition is read once, however many of the events it has. `rotations` must stay open until the
-        erasure is submitted.
+        partition is read once, however many of the events it has.
+
+        `rotations` collects the contexts that move other people's records, such as bank accounts, off these
+        keys. It must stay open until the erasure is submitted.
         """
-        hashes = {}
+        hash_by_event = {}
         for partition in dict.fromkeys(cached_event.partition for cached_event in cached_events):
             in_partition = [
                 cached_event for cached_event in cached_events if cached_event.partition == partition
@@ -352,13 +359,13 @@ class ErasureOperations:
             searches = {
                 cached_event.event.id: _KeySearch(cached_event, email) for cached_event in in_partition
             }
-            _, end = await self._ports.log.bounds(partition)
-            await self._search(partition, 0, end, searches)
+            _, end_offset = await self._ports.log.bounds(partition)
+            await self._search(partition, 0, end_offset, searches)
             for cached_event in in_partition:
-                hashes[cached_event.event.id] = await self._attribute_in_event(
-                    cached_event, searches[cached_event.event.id], end, trace, rotations
+                hash_by_event[cached_event.event.id] = await self._attribute_in_event(
+                    cached_event, searches[cached_event.event.id], end_offset, trace, rotations
                 )
-        return hashes
+        return hash_by_event
 
     async def _attribute_in_event(
         self,
@@ -385,6 +392,8 @@ class ErasureOperations:
             await self._ports.queries.sync_reads()
             for usage in search.keys_to_attribute.values():
                 usage.registration = usage.registration or await self._registration_of(usage.command)
+            # After a re-encryption, search again: keys are attributed only once nothing is left to
+            # re-encrypt.
             if not await self._reencrypt_registrations(cached_event, search, trace):
                 usages = search.keys_to_attribute.values()
                 shared_keys = {usage.key_id: usage.command for usage in usages if not usage.is_own_data}
@@ -423,8 +432,7 @@ class ErasureOperations:
     async def _reencrypt_registrations(
         self, cached_event: CachedEvent, search: _KeySearch, trace: str
     ) -> bool:
-        """Re-encrypt, without the person, the registrations that use one of the keys. Returns whether there
-        were any.
+        """Re-encrypt the affected registrations without the person, and return whether there were any.
 
         A change based on the old data is refused afterwards, so it cannot bring the person back.
         """
@@ -451,13 +459,14 @@ class ErasureOperations:
         The contact's payload is checked first, then the payloads of former holders.
         """
         usages = search.keys_to_attribute
+        # Each item is (order id, address hash, payload). The order id is UNSET for the current contact.
         owners: list[tuple[str | UnsetType, str, EncryptedPayload]] = [
             (UNSET, registration.person, registration.box),
             *((former.order, former.person, former.box) for former in registration.former_holders or ()),
         ]
-        for order, owner, payload in owners:
+        for former_order, owner_hash, payload in owners:
             usage = usages.get(payload.key_id)
-            if usage is None or (usage.is_own_data and order is not UNSET):
+            if usage is None or (usage.is_own_data and former_order is not UNSET):
                 continue
             (data,) = await decrypt_payloads(self._ports.vault, cached_event.event.id, [payload])
             if data is None:
@@ -475,7 +484,10 @@ class ErasureOperations:
                 remaining_data, key, nonce, cached_event.event.id, command_id, key_id, payload.form_version
             )
             return RemoveAttendee(
-                registration.id, search.hash_to_erase if usage.is_own_data else owner, encrypted, order=order
+                registration.id,
+                search.hash_to_erase if usage.is_own_data else owner_hash,
+                encrypted,
+                order=former_order,
             )
         return None
 
@@ -489,6 +501,7 @@ def _without_attendee(person: Person, matches: EmailMatcher) -> Person:
     }
     return msgspec.structs.replace(
         person,
+        # Entries are blanked instead of removed, so that the other attendees keep their positions.
         attendees=[None if index in removed else attendee for index, attendee in enumerate(person.attendees)],
         seat_answers=[
             None if index in removed else answers for index, answers in enumerate(person.seat_answers)

@@ -1,8 +1,9 @@
-"""Re-encrypts records, such as bank accounts, under their owner's current key before an older key is
-destroyed.
+"""Re-encrypts records, such as bank accounts, before the key that protects them is destroyed.
 
-A person can lose a key without being erased: when form answers are deleted, and when an attendee whom they
-registered is erased. Their other records must stay readable in both cases.
+Personal data is erased by destroying its key. Suppose that Bob registered Ada, and his refund account is
+encrypted under the same key as that registration. Erasing Ada gives the registration a new key and destroys
+the old one. Bob's account must move to the new key, its "successor", to stay readable. The same is needed
+when form answers are deleted.
 """
 
 from __future__ import annotations
@@ -71,8 +72,9 @@ class KeyRotation:
         await self._reencrypt_records(retired_keys)
 
     async def _reencrypt_records(self, retired_keys: _OldKeys) -> None:
-        """Re-encrypt the affected records in all the organizer's events, because a bank account follows a
-        payment that is moved to another event.
+        """Re-encrypt the affected records in all the organizer's events.
+
+        One event is not enough, because a bank account follows a payment that is moved to another event.
         """
         for record_type in self.record_types:
             async for record in record_type.store.scan(retired_keys.cached_event.event.organizer):
@@ -101,12 +103,13 @@ class KeyRotation:
     async def _successor(self, key_id: str, retired_keys: _OldKeys) -> str | None:
         """Return the id of the key that replaces `key_id`, creating a key if necessary, or None."""
         if key_id not in retired_keys.successors:
-            decided = await self.ports.queries.decision(retired_keys.commands[key_id])
-            if decided is None:
+            # The stored outcome of the command that first used the key names its owner and registration.
+            decision_and_fact = await self.ports.queries.decision(retired_keys.commands[key_id])
+            if decision_and_fact is None:
                 return None
-            current = await self._current_key(decided[0])
-            retired_keys.successors[key_id] = current or await self._create_key(
-                retired_keys.cached_event, decided[0]
+            current_key_id = await self._current_key(decision_and_fact[0])
+            retired_keys.successors[key_id] = current_key_id or await self._create_key(
+                retired_keys.cached_event, decision_and_fact[0]
             )
         return retired_keys.successors[key_id]
 
@@ -129,6 +132,7 @@ class KeyRotation:
         # Make the following reads current, so that they cannot miss a recent erasure.
         await self.ports.queries.sync_reads()
         async for decision, _fact in history_of(self.ports.queries, cached_event.event.id, origin.person):
+            # A higher log offset means that the erasure came after the old key's first use.
             if decision.kind == KIND_OF[ErasePerson] and decision.offset > origin.offset:
                 return None
         return key_id
@@ -142,12 +146,15 @@ class KeyRotation:
         queries = self.ports.queries
         if (registration := await queries.registration(origin.subject)) is None:
             return None
-        owner = origin.person
+        owner_hash = origin.person
         holders: list[Registration | FormerHolder] = [registration, *(registration.former_holders or ())]
         for holder in holders:
-            if holder.person == owner:
+            if holder.person == owner_hash:
                 return holder.box.key_id
             async for previous_contact in earlier_contacts(queries, registration.event, holder.person):
-                if (previous_contact.person, previous_contact.registration.id) == (owner, registration.id):
+                if (previous_contact.person, previous_contact.registration.id) == (
+                    owner_hash,
+                    registration.id,
+                ):
                     return holder.box.key_id
         return None

@@ -1,13 +1,12 @@
 """Decides who gets a refund by bank transfer, and to which account.
 
-A payment is refunded to its payer, who may have passed the ticket on since. Payers are identified by their
-order id (`order`). The refund goes to the account that they entered, else the account that paid, else another
-account that they have paid from. Up to version 10 of the business rules, previous holders were not recorded.
-Their money goes to the account that paid, or to the current holder if that account is unknown.
+If Ada pays for a ticket and passes it on to Bob, Bob is its holder, but a refund goes to Ada, the payer. Each
+of them has an `order` id of their own within the one registration. Ada's refund goes to the account that she
+entered, else the account that paid, else another account that she has paid from. Once the refund is in a
+"file" (a SEPA batch for the bank), its account can no longer be changed.
 
-An account from which a refund was returned is ignored until it is entered again. So is an organizer's own
-account, which earlier releases sometimes mistook for the payer's. A "file" is a SEPA refund file for the
-bank.
+Up to version 10 of the business rules, previous holders such as Ada were not recorded. Their money goes to
+the account that paid, or to the current holder if that account is unknown.
 """
 
 from __future__ import annotations
@@ -54,7 +53,7 @@ class Payer(NamedTuple):
     paid_from: BankAccount | None
     """The paying account stored with the registration, which is not tied to a particular payment."""
     returned_ibans: frozenset[str] = frozenset()
-    """The IBANs from which the bank has returned refunds."""
+    """The IBANs from which the bank has returned refunds. They are ignored until they are entered again."""
 
     def account_for(self, paid_from: BankAccount | None) -> BankAccount | None:
         """The account for the refund of money that came from `paid_from`."""
@@ -66,6 +65,11 @@ class RefundRoute(NamedTuple):
     """Where the money of one payment in one registration is refunded to."""
 
     line: PaymentLine
+    """The payment's amounts.
+
+    Of its unrefunded part (`held_minor`), `refundable_minor` no longer pays for a ticket. Of that,
+    `sending_minor` is already reserved for a refund.
+    """
     payer: Payer
     paid_from: BankAccount | None
 
@@ -79,9 +83,7 @@ class RefundRoute(NamedTuple):
 
     @property
     def bypasses_holder(self) -> bool:
-        """Whether the refund goes to an unrecorded previous holder's account instead of the current
-        holder.
-        """
+        """Whether the refund goes to an unrecorded previous holder's account, not to the current holder."""
         return (
             self.has_unknown_payer
             and self.paid_from is not None
@@ -105,6 +107,7 @@ class RefundDestination(NamedTuple):
     paid_from: list[BankAccount]
     """The accounts, other than `account`, that the money came from."""
     is_other_account: bool
+    """Whether `account` is not known to have paid all of this money."""
     file: str = ""
     """The id of the refund file that contains this part, if any."""
     is_outdated: bool = False
@@ -193,11 +196,15 @@ class RefundAccounts:
     async def _destinations_in_files(
         self, routes: Sequence[RefundRoute], pending: Mapping[str, list[PendingEntry]]
     ) -> list[RefundDestination]:
-        """The bank transfers in files that refund these payments."""
+        """Return a destination for each bank transfer in an unsent file that refunds these payments.
+
+        A transfer has one entry per registration. All its entries have the same account, so the first is
+        used.
+        """
         transfers = dict[tuple[str, tuple[str, int]], list[tuple[PendingEntry, list[RefundRoute]]]]()
-        for registration, items in pending.items():
-            registration_routes = [route for route in routes if route.line.registration == registration]
-            for item in items:
+        for registration_id, pending_entries in pending.items():
+            registration_routes = [route for route in routes if route.line.registration == registration_id]
+            for item in pending_entries:
                 if entry_routes := [
                     route for route in registration_routes if entries_with(route.line, [item])
                 ]:
@@ -207,12 +214,16 @@ class RefundAccounts:
         first_entries = [parts[0][0] for parts in transfers.values()]
         return [
             RefundDestination(
-                account,
-                sum(item.entry.amount_minor for item, _ in parts),
-                other_accounts(account, (route for _, entry_routes in parts for route in entry_routes)),
-                is_other_account(account, [route for _, entry_routes in parts for route in entry_routes]),
-                first_entry.file.id,
-                account is None or await self.is_account_outdated(first_entry.entry),
+                account=account,
+                amount_minor=sum(item.entry.amount_minor for item, _ in parts),
+                paid_from=other_accounts(
+                    account, (route for _, entry_routes in parts for route in entry_routes)
+                ),
+                is_other_account=is_other_account(
+                    account, [route for _, entry_routes in parts for route in entry_routes]
+                ),
+                file=first_entry.file.id,
+                is_outdated=account is None or await self.is_account_outdated(first_entry.entry),
             )
             for first_entry, parts, account in zip(
                 first_entries, transfers.values(), await self.accounts_in_files(first_entries), strict=True
@@ -278,19 +289,19 @@ class RefundAccounts:
         event = (await self._event_cache.find(registration.event)).event
         payer_by_reference = {payment.reference: payment.payer for payment in registration.account.payments}
         account_by_reference = await self._paying_accounts(event, payer_by_reference.keys() - {""})
-        owners = {
+        matching_orders = {
             payer_by_reference[reference]
             for reference, other in account_by_reference.items()
             if other.iban == account.iban
         }
-        if not owners:
+        if not matching_orders:
             contacts = [await find_buyer(self._queries, registration, order) for order in orders]
-            owners = {
+            matching_orders = {
                 payer.contact.order
                 for payer in await self._payers(event, [contact for contact in contacts if contact])
                 if payer.person is not None and contains_name(account.holder, payer.person.name)
             }
-        return next((order for order in orders if order in owners), None)
+        return next((order for order in orders if order in matching_orders), None)
 
     async def references_without_transfer(self, organizer: str, references: Collection[str]) -> list[str]:
         """The references of payments whose bank transfer is not stored."""
@@ -316,31 +327,32 @@ class RefundAccounts:
     async def routes(self, occurrences: Sequence[BookedOccurrence]) -> list[RefundRoute]:
         """A route for each payment of these registrations that would be refunded by bank transfer. They
         belong to one organizer."""
-        lines = [
+        lines_with_payer = [
             (line, await self.payer_of(occurrence.registration, line.payment.payer))
             for occurrence in occurrences
             for line in transfer_lines(occurrence)
         ]
-        if not lines:
+        if not lines_with_payer:
             return []
         event = occurrences[0].event
-        payers = await self._payers(event, [contact for _, contact in lines])
+        payers = await self._payers(event, [contact for _, contact in lines_with_payer])
         account_by_reference = await self._paying_accounts(
-            event, {line.payment.reference for line, _ in lines} - {""}
+            event, {line.payment.reference for line, _ in lines_with_payer} - {""}
         )
         paying_account_by_order = {
             contact.order: account_by_reference[line.payment.reference]
-            for line, contact in lines
+            for line, contact in lines_with_payer
             if line.payment.reference in account_by_reference and contact.order == line.payment.payer
         }
         routes = []
-        for (line, contact), payer in zip(lines, payers, strict=True):
+        for (line, contact), payer in zip(lines_with_payer, payers, strict=True):
             paid_from = account_by_reference.get(line.payment.reference)
             if contact.order == line.payment.payer:
                 paid_from = paid_from or payer.paid_from or paying_account_by_order.get(contact.order)
                 if paid_from and payer.person and not is_sepa_name(paid_from.holder):
+                    # The bank statement gave no usable name for the account's holder.
                     paid_from = BankAccount(payer.person.name, paid_from.iban)
-            elif paid_from is None:
+            elif paid_from is None:  # and the payer is an unrecorded previous holder
                 paid_from = await self._first_buyers_account(event, contact.registration, line)
             routes.append(RefundRoute(line, payer, None if payer.person is None else paid_from))
         return routes
@@ -356,7 +368,9 @@ class RefundAccounts:
     async def _exclude_organizer_account(
         self, event: Event, paid_from: BankAccount | None
     ) -> BankAccount | None:
-        """Return `paid_from`, or None if it is one of the organizer's own accounts."""
+        """Return `paid_from`, or None if it is the organizer's, which old releases mistook for the
+        payer's.
+        """
         return (
             None
             if paid_from is None or paid_from.iban in await self.organizer_accounts.ibans(event)
@@ -398,6 +412,10 @@ class RefundAccounts:
     async def _occurrences_refunded_together(
         self, registration: Registration, contact: BuyerContact
     ) -> list[BookedOccurrence]:
+        """Return the registrations of a series that share one refund.
+
+        A previous holder's refund is not shared.
+        """
         if contact.order == order_of(registration):
             return await self._bookings.refund_group(registration)
         return [BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)]
@@ -406,27 +424,37 @@ class RefundAccounts:
         self, contact: BuyerContact, registration: Registration, occurrences: Sequence[BookedOccurrence]
     ) -> list[RefundRoute]:
         """The routes of one buyer's money in these registrations."""
-        orders = {
+        order_by_registration = {
             other.id: order_of(other) if contact.order == order_of(registration) else contact.order
             for other, _ in occurrences
         }
         routes = await self.routes(occurrences)
         if any(route.account is None for route in routes):  # another occurrence's payment may have one
             booking = await self._bookings.occurrences_of(registration)
-            if others := [other for other in booking if other.registration.id not in orders]:
+            if others := [other for other in booking if other.registration.id not in order_by_registration]:
                 routes = await self.routes([*occurrences, *others])
-        return [route for route in routes if route.payer.contact.order == orders.get(route.line.registration)]
+        return [
+            route
+            for route in routes
+            if route.payer.contact.order == order_by_registration.get(route.line.registration)
+        ]
 
     async def _payers(self, event: Event, contacts: Sequence[BuyerContact]) -> list[Payer]:
+        """Load each contact's personal data and bank accounts.
+
+        Accounts are stored by order, but older releases stored them by registration. If an account was
+        written in both ways (`in_registrations`), the legacy copy wins, because an older release may have
+        changed it.
+        """
         organizer = event.organizer
-        people = dict[str, Person | None]()
+        person_by_key = dict[str, Person | None]()
         for event_id in dict.fromkeys(contact.registration.event for contact in contacts):
             payloads = {
                 contact.box.key_id: contact.box
                 for contact in contacts
                 if contact.registration.event == event_id
             }
-            people.update(
+            person_by_key.update(
                 zip(
                     payloads, await decrypt_payloads(self._vault, event_id, [*payloads.values()]), strict=True
                 )
@@ -434,12 +462,12 @@ class RefundAccounts:
         entered_by_order = await self._accounts.entered(organizer, {contact.order for contact in contacts})
         holders = [(contact.registration, version_when_held(contact)) for contact in contacts]
         payers = []
-        for contact, stored in zip(
+        for contact, legacy in zip(
             contacts, await self._accounts.legacy_accounts(organizer, holders), strict=True
         ):
-            person = people[contact.box.key_id]
+            person = person_by_key[contact.box.key_id]
             entered = entered_by_order.get(contact.order)
-            paid_from = await self._exclude_organizer_account(event, stored.paid_from)
+            paid_from = await self._exclude_organizer_account(event, legacy.paid_from)
             if person is None:
                 payers.append(Payer(contact, person=None, entered_account=None, paid_from=None))
             elif entered is not None and not entered.in_registrations:
@@ -448,7 +476,7 @@ class RefundAccounts:
                 payers.append(Payer(contact, person, account, paid_from))
             else:
                 is_corrected = contact.holder != version_when_held(contact)
-                payers.append(Payer(contact, person, None if is_corrected else stored.entered, paid_from))
+                payers.append(Payer(contact, person, None if is_corrected else legacy.entered, paid_from))
         returned_by_order = await self._accounts.returned(organizer, {contact.order for contact in contacts})
         return [
             payer._replace(returned_ibans=returned_by_order.get(payer.contact.order, frozenset()))
@@ -480,7 +508,7 @@ def transfer_lines(occurrence: BookedOccurrence) -> list[PaymentLine]:
 
 
 def entries_with(line: PaymentLine, pending: Iterable[PendingEntry]) -> list[PendingEntry]:
-    """Return the refund file entries that include this payment."""
+    """Return the file entries that include this payment. Old entries name no payments, and include all."""
     return [item for item in pending if not item.entry.payments or line.payment.id in item.entry.payments]
 
 
@@ -506,16 +534,20 @@ def _destinations_by_account(amounts: Iterable[tuple[RefundRoute, int]]) -> list
         )
     return [
         RefundDestination(
-            parts[0][0].account,
-            sum(amount_minor for _, amount_minor in parts),
-            other_accounts(parts[0][0].account, (route for route, _ in parts)),
-            is_other_account(parts[0][0].account, [route for route, _ in parts]),
+            account=parts[0][0].account,
+            amount_minor=sum(amount_minor for _, amount_minor in parts),
+            paid_from=other_accounts(parts[0][0].account, (route for route, _ in parts)),
+            is_other_account=is_other_account(parts[0][0].account, [route for route, _ in parts]),
         )
         for parts in by_iban.values()
     ]
 
 
 def _is_in_file(route: RefundRoute, pending: Iterable[PendingEntry]) -> bool:
+    """Whether the payment's whole refund is in a file.
+
+    `sending_minor` does not count entries whose money is not reserved yet, so these are checked separately.
+    """
     line = route.line
     return line.sending_minor == line.refundable_minor or any(
         not item.entry.reserved for item in entries_with(line, pending)

@@ -1,5 +1,11 @@
-"""API operations for refunds by bank transfer: the list of refunds, the payers' bank accounts, and the SEPA
-files that the organizer uploads to the bank."""
+"""API operations for refunds by bank transfer.
+
+The organizer lists the refunds, creates a SEPA file from them, downloads it for the bank, and then marks it
+as sent or discards it. Until then the file is "open". Payers can enter the account for their refund.
+
+A file stores one entry per refunded registration. If a buyer booked three occurrences of a series together,
+their three entries form a single bank transfer.
+"""
 
 from __future__ import annotations
 
@@ -247,9 +253,9 @@ class RefundFileOperations:
         order = query.get("order", "")
         view = await self._accounts.view(access.registration, order)
         account = None if view.account is None else _account_out(view.account)
-        parts = [_destination_out(destination) for destination in view.destinations]
-        paid_from = parts[0].paid_from if parts else []
-        return RefundAccountOut(account, paid_from, parts if view.is_needed else [])
+        destinations = [_destination_out(destination) for destination in view.destinations]
+        paid_from = destinations[0].paid_from if destinations else []
+        return RefundAccountOut(account, paid_from, destinations if view.is_needed else [])
 
     @Operation(
         "PUT",
@@ -273,6 +279,7 @@ class RefundFileOperations:
     )
     async def save_account(self, query: Query, body: BankAccountIn, access: RegistrationAccess) -> None:
         order = query.get("order", "")
+        # A caller with a link is a buyer, who may set only the account of their own order.
         if order and access.link is not None:
             raise Problem("organizers_only")
         account = parse_bank_account(body.account_holder, body.iban)
@@ -438,24 +445,24 @@ class RefundFileOperations:
         return record
 
     async def _transfers(self, record: Record[RefundFile]) -> list[FileTransfer]:
-        groups = record.value.transfers()
+        entries_by_transfer = record.value.transfers()
         is_open = record.value.state is FileState.OPEN
         accounts = await self._accounts.accounts_in_files(
-            [PendingEntry(record, group[0]) for group in groups]
+            [PendingEntry(record, group[0]) for group in entries_by_transfer]
         )
         event = (await self._event_cache.find(record.document.event)).event
         address = await self._refunds.addresses.postal_address(event.organizer)
         return [
             FileTransfer(
-                number,
-                entries[0].listed or entries[0].registration,
-                None if account is None else _account_out(account),
-                sum(entry.amount_minor for entry in entries),
-                SEPA_CURRENCY,
-                is_open and await self._is_outdated(event, address, record, entries, account),
-                entries[0].returned,
+                number=number,
+                registration=entries[0].listed or entries[0].registration,
+                account=None if account is None else _account_out(account),
+                amount_minor=sum(entry.amount_minor for entry in entries),
+                currency=SEPA_CURRENCY,
+                outdated=is_open and await self._is_outdated(event, address, record, entries, account),
+                returned=entries[0].returned,
             )
-            for number, (entries, account) in enumerate(zip(groups, accounts, strict=True), 1)
+            for number, (entries, account) in enumerate(zip(entries_by_transfer, accounts, strict=True), 1)
         ]
 
     async def _is_outdated(
@@ -474,6 +481,7 @@ class RefundFileOperations:
         )
         if account is None or None in other_accounts or find_obstacle(event, account, address):
             return True
+        # Earlier releases sometimes took the organizer's own account from a statement as the payer's.
         if not entries[0].account.entered and account.iban in await self._accounts.organizer_accounts.ibans(
             event
         ):
@@ -493,6 +501,7 @@ class RefundFileOperations:
             if (account := transfer.account) is None or transfer.outdated:
                 raise Problem("refund_file_outdated")
             reference = await self._payers_reference(transfer.registration, entries[0].payer)
+            # References must be unique within a file, so repeated ones get the suffixes "-2", "-3" and so on.
             reference_counts[reference] += 1
             unique_reference = (
                 reference
@@ -501,11 +510,11 @@ class RefundFileOperations:
             )
             transfers.append(
                 SepaCreditTransfer(
-                    account.account_holder,
-                    account.iban,
-                    transfer.amount_minor,
-                    unique_reference,
-                    f"{reference} {title}",
+                    name=account.account_holder,
+                    iban=account.iban,
+                    cents=transfer.amount_minor,
+                    reference=unique_reference,
+                    text=f"{reference} {title}",
                 )
             )
         return transfers
@@ -550,48 +559,49 @@ def _account_out(account: BankAccount) -> BankAccountOut:
 
 
 def _refund_out(refund: BankRefund) -> TransferRefund:
+    # Parts are grouped into a transfer by payer, account and file, so the first stands for all.
     part = refund.parts[0]
     return TransferRefund(
-        refund.registration.id,
-        None if part.payer.person is None else part.payer.person.name,
-        refund.amount_minor,
-        SEPA_CURRENCY,
-        None if part.account is None else _account_out(part.account),
-        None if part.pending is None else part.pending.file.id,
-        None if part.pending is None else part.pending.file.document.event,
-        len({other.occurrence.registration.id for other in refund.parts}),
-        part.payer.contact.order,
-        part.is_for_previous_holder,
-        refund.has_unknown_payer,
-        refund.is_to_other_account,
-        [_account_out(account) for account in refund.paid_from],
-        refund.is_unconfirmed,
-        refund.obstacle,
+        registration=refund.registration.id,
+        name=None if part.payer.person is None else part.payer.person.name,
+        amount_minor=refund.amount_minor,
+        currency=SEPA_CURRENCY,
+        account=None if part.account is None else _account_out(part.account),
+        file=None if part.pending is None else part.pending.file.id,
+        file_event=None if part.pending is None else part.pending.file.document.event,
+        date_count=len({other.occurrence.registration.id for other in refund.parts}),
+        order=part.payer.contact.order,
+        previous_holder=part.is_for_previous_holder,
+        unknown_payer=refund.has_unknown_payer,
+        other_account=refund.is_to_other_account,
+        paid_from=[_account_out(account) for account in refund.paid_from],
+        unconfirmed=refund.is_unconfirmed,
+        obstacle=refund.obstacle,
     )
 
 
 def _destination_out(destination: RefundDestination) -> RefundDestinationOut:
     return RefundDestinationOut(
-        None if destination.account is None else _account_out(destination.account),
-        destination.amount_minor,
-        [_account_out(account) for account in destination.paid_from],
-        destination.is_other_account,
-        destination.file or None,
-        destination.is_outdated,
+        account=None if destination.account is None else _account_out(destination.account),
+        amount_minor=destination.amount_minor,
+        paid_from=[_account_out(account) for account in destination.paid_from],
+        other_account=destination.is_other_account,
+        file=destination.file or None,
+        outdated=destination.is_outdated,
     )
 
 
 def _file_out(record: Record[RefundFile], outdated: list[str], *, unconfirmed: bool = False) -> RefundFileOut:
     file = record.value
     return RefundFileOut(
-        record.id,
-        file.state,
-        len(file.transfers()),
-        file.amount_minor,
-        SEPA_CURRENCY,
-        format_timestamp(record.document.created_ms),
-        format_timestamp(file.sent_ms) if file.sent_ms else None,
-        [entry.registration for entry in file.entries if entry.refused],
-        outdated,
-        unconfirmed,
+        id=record.id,
+        state=file.state,
+        people=len(file.transfers()),
+        amount_minor=file.amount_minor,
+        currency=SEPA_CURRENCY,
+        created_at=format_timestamp(record.document.created_ms),
+        sent_at=format_timestamp(file.sent_ms) if file.sent_ms else None,
+        refused=[entry.registration for entry in file.entries if entry.refused],
+        outdated=outdated,
+        unconfirmed=unconfirmed,
     )

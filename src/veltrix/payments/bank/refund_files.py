@@ -1,11 +1,16 @@
 """Creates refund files (SEPA batches for the bank), marks them as sent, and discards them.
 
-Each step first stores the file's new state with a due time for background work, and then submits one command
-per entry. Command ids are derived from the file id, so any process can finish the step after a crash.
+A file has an entry for each registration's share of a bank transfer. Each step submits a command per entry:
 
-The `BeginRefund` command reserves an open file's amounts, so that they cannot be refunded twice. It requires
-business rules with the payment journal (`has_journal`), which those of release 0.7.0 lack. The amounts of a
-file that was created without the journal are reserved once its event's log partition is upgraded.
+- Creating the file (`OPEN`) reserves the amounts with `BeginRefund`, so that nothing is refunded twice.
+- Marking it as sent (`SENDING`, then `SENT`) completes the refunds with `EndRefund`.
+- Discarding it (`DISCARDED`) cancels the reservations, so that the refunds are owed again.
+
+The new state is stored first, with a due time for background work. Command ids are derived from the file id,
+so any process can finish the step after a crash.
+
+Reserving needs business rules with the payment journal (`has_journal`), which those of release 0.7.0 lack.
+Entries created under those rules stay unreserved until their event's log partition is upgraded.
 """
 
 from __future__ import annotations
@@ -187,15 +192,15 @@ class RefundFiles:
             if entry.registration == registration.id
         )
 
-    async def is_still_owed(self, file: str, entry: RefundFileEntry) -> bool:
+    async def is_still_owed(self, file_id: str, entry: RefundFileEntry) -> bool:
         """Whether the bank may send an entry: its money is set aside, or else still refundable."""
         if entry.reserved:
             return True
         occurrence = await self._occurrence(entry)
-        free_minor = sum(
+        unreserved_minor = sum(
             line.refundable_minor - line.sending_minor for line in _refunded_payment_lines(entry, occurrence)
         )
-        return free_minor >= entry.amount_minor or _refund_exists(file, entry, occurrence)
+        return unreserved_minor >= entry.amount_minor or _refund_exists(file_id, entry, occurrence)
 
     async def run(self) -> None:
         """Finish interrupted steps, until cancelled."""
@@ -245,10 +250,10 @@ class RefundFiles:
                 if account is None:  # the payer has just been erased
                     continue
                 entry = RefundFileEntry(
-                    registration.id,
-                    part.amount_minor,
-                    "" if has_journal else refunded_payment_reference(part),
-                    account,
+                    registration=registration.id,
+                    amount_minor=part.amount_minor,
+                    money="" if has_journal else refunded_payment_reference(part),
+                    account=account,
                     listed=refund.registration.id,
                     event=registration.event,
                     transfer=number if has_journal else 0,
@@ -293,51 +298,54 @@ class RefundFiles:
                 for entries in file.transfers()
             )
             file.state, file.sent_ms = FileState.SENT, self._ports.clock.now_ms()
-        elif file.state is FileState.DISCARDED and record.document.due_ms:
+        elif file.state is FileState.DISCARDED and record.document.due_ms:  # not yet released
             await _run_concurrently(self._release(file_id, entry) for entry in file.entries if entry.reserved)
         if file == record.value and not record.document.due_ms:
             return record
         return await self._save(record, file, due_ms=0)
 
-    async def _reserve(self, file: str, entry: RefundFileEntry) -> None:
+    async def _reserve(self, file_id: str, entry: RefundFileEntry) -> None:
         """Reserve an entry's amount if it is still available.
 
-        Entries from release 0.7.0 may include money for which the organizer has not yet chosen between refund
-        and fee.
+        Entries from release 0.7.0, which have no `payer`, may include "undecided" money, for which the
+        organizer has not yet chosen between refund and fee.
         """
         registration, event = occurrence = await self._occurrence(entry)
         if not await self._has_journal(event.id):
             return
-        entry_refund_id = _refund_id(file, entry)
-        lines = _refunded_payment_lines(entry, occurrence)
-        if _refund_exists(file, entry, occurrence):
+        entry_refund_id = _refund_id(file_id, entry)
+        payment_lines = _refunded_payment_lines(entry, occurrence)
+        if _refund_exists(file_id, entry, occurrence):
+            # An interrupted attempt has already reserved the amount.
             entry.reserved = True
             return
-        owed_minor = sum(line.owed_minor for line in lines)
-        undecided_minor = 0 if entry.payer else sum(line.undecided_minor for line in lines)
+        owed_minor = sum(line.owed_minor for line in payment_lines)
+        undecided_minor = 0 if entry.payer else sum(line.undecided_minor for line in payment_lines)
         if owed_minor + undecided_minor < entry.amount_minor:
             return
         command = BeginRefund(
-            registration.id,
-            registration.person,
-            entry_refund_id,
-            entry.amount_minor,
-            MoneySource.TRANSFER,
-            file,
-            tuple(line.payment.id for line in lines),
+            registration=registration.id,
+            person=registration.person,
+            refund=entry_refund_id,
+            amount_minor=entry.amount_minor,
+            source=MoneySource.TRANSFER,
+            reference=file_id,
+            payments=tuple(line.payment.id for line in payment_lines),
             owed_only=owed_minor >= entry.amount_minor,
         )
-        entry.reserved = await self._submit(occurrence, "begin refund file", _entry_key(file, entry), command)
+        entry.reserved = await self._submit(
+            occurrence, "begin refund file", _entry_key(file_id, entry), command
+        )
 
-    async def _release(self, file: str, entry: RefundFileEntry) -> None:
+    async def _release(self, file_id: str, entry: RefundFileEntry) -> None:
         occurrence = await self._occurrence(entry)
         command = _end_refund_command(
-            file, entry, occurrence.registration, RefundStatus.CANCELLED, announced=False
+            file_id, entry, occurrence.registration, RefundStatus.CANCELLED, announced=False
         )
-        await self._submit(occurrence, "discard refund file", _entry_key(file, entry), command)
+        await self._submit(occurrence, "discard refund file", _entry_key(file_id, entry), command)
 
     async def _record_transfer(
-        self, file: str, entries: Sequence[RefundFileEntry], *, after_restore: bool
+        self, file_id: str, entries: Sequence[RefundFileEntry], *, after_restore: bool
     ) -> None:
         """Record the entries of one bank transfer as sent.
 
@@ -352,25 +360,25 @@ class RefundFiles:
         for entry, occurrence in zip(entries, occurrences, strict=True):
             registration = occurrence.registration
             command: EndRefund | RecordRefund = _end_refund_command(
-                file, entry, registration, RefundStatus.SENT, announced=announced
+                file_id, entry, registration, RefundStatus.SENT, announced=announced
             )
             if not entry.reserved:
                 command = RecordRefund(
-                    registration.id,
-                    registration.person,
-                    entry.amount_minor,
-                    MoneySource.TRANSFER,
-                    entry.money or file,
-                    tuple(line.payment.id for line in _refunded_payment_lines(entry, occurrence)),
+                    registration=registration.id,
+                    person=registration.person,
+                    amount_minor=entry.amount_minor,
+                    source=MoneySource.TRANSFER,
+                    reference=entry.money or file_id,
+                    payments=tuple(line.payment.id for line in _refunded_payment_lines(entry, occurrence)),
                     announced=announced,
                 )
             command = dataclasses.replace(command, after_restore=after_restore or UNSET)
             entry.refused = not await self._submit(
-                occurrence, "refund file", _entry_key(file, entry), command
+                occurrence, "refund file", _entry_key(file_id, entry), command
             )
         if announced and not after_restore:
             occurrences.sort(key=lambda occurrence: occurrence.event.spec.starts_ms())
-            deduplication_key = f"{_entry_key(file, entries[0])} {entries[0].listed}"
+            deduplication_key = f"{_entry_key(file_id, entries[0])} {entries[0].listed}"
             sent_minor = sum(entry.amount_minor for entry in entries)
             await self._mails.notify_refund(
                 occurrences[0].event.organizer, deduplication_key, occurrences, sent_minor
@@ -382,40 +390,43 @@ class RefundFiles:
         payments = tuple(route.line.payment.id for route in part.routes)
         reference = "" if await self._has_journal(registration.event) else refunded_payment_reference(part)
         command = RecordRefund(
-            registration.id,
-            registration.person,
-            part.amount_minor,
-            MoneySource.TRANSFER,
-            reference,
-            payments,
+            registration=registration.id,
+            person=registration.person,
+            amount_minor=part.amount_minor,
+            source=MoneySource.TRANSFER,
+            reference=reference,
+            payments=payments,
             after_restore=True,
         )
         deduplication_key = f"{registration.version} {payments[0]}"
         await self._submit(part.occurrence, "refund after restore", deduplication_key, command)
 
-    async def _record_return(self, file: str, entry: RefundFileEntry) -> None:
+    async def _record_return(self, file_id: str, entry: RefundFileEntry) -> None:
         occurrence = await self._occurrence(entry)
         partition = (await self._event_cache.find(occurrence.event.id)).partition
         await self._gateway.require_rules(partition, Since.JOURNAL)
-        await self._stop_using_account(file, entry, occurrence)
+        await self._stop_using_account(file_id, entry, occurrence)
         command = _end_refund_command(
-            file, entry, occurrence.registration, RefundStatus.FAILED, announced=False
+            file_id, entry, occurrence.registration, RefundStatus.FAILED, announced=False
         )
         if not entry.reserved:
-            command = dataclasses.replace(command, refund=_find_recorded_refund_id(file, entry, occurrence))
-        if not await self._submit(occurrence, "return refund file", _entry_key(file, entry), command):
+            command = dataclasses.replace(
+                command, refund=_find_recorded_refund_id(file_id, entry, occurrence)
+            )
+        if not await self._submit(occurrence, "return refund file", _entry_key(file_id, entry), command):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
 
     async def _stop_using_account(
-        self, file: str, entry: RefundFileEntry, occurrence: BookedOccurrence
+        self, file_id: str, entry: RefundFileEntry, occurrence: BookedOccurrence
     ) -> None:
+        """Remember that a refund to the entry's account came back, so that the account is not used again."""
         registration, event = occurrence
         order = entry.payer or order_of(registration)
         now_ms = self._ports.clock.now_ms()
         accounts = await self._accounts.decrypt({order: (event.id, registration.id, entry.account)})
         if order in accounts:
             await self._accounts.save_returned(
-                event.organizer, order, _refund_id(file, entry), entry.account.key, accounts[order], now_ms
+                event.organizer, order, _refund_id(file_id, entry), entry.account.key, accounts[order], now_ms
             )
 
     async def _submit(
@@ -455,20 +466,20 @@ def is_file_id(text: str) -> bool:
     return re.fullmatch(f"{_FILE_ID_PREFIX}[0-9a-f]{{16}}", text) is not None
 
 
-def _entry_key(file: str, entry: RefundFileEntry) -> str:
+def _entry_key(file_id: str, entry: RefundFileEntry) -> str:
     """Return a key that is unique among the entries of one registration."""
-    return f"{file}/{entry.transfer}" if entry.transfer else file
+    return f"{file_id}/{entry.transfer}" if entry.transfer else file_id
 
 
-def _refund_id(file: str, entry: RefundFileEntry) -> str:
-    return refund_id(entry.registration, _entry_key(file, entry))
+def _refund_id(file_id: str, entry: RefundFileEntry) -> str:
+    return refund_id(entry.registration, _entry_key(file_id, entry))
 
 
-def _refund_exists(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> bool:
-    return any(refund.id == _refund_id(file, entry) for refund in occurrence.statement.refunds)
+def _refund_exists(file_id: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> bool:
+    return any(refund.id == _refund_id(file_id, entry) for refund in occurrence.statement.refunds)
 
 
-def _find_recorded_refund_id(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> str:
+def _find_recorded_refund_id(file_id: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> str:
     """Return the refund id for an entry that was recorded without being reserved, or raise `Problem`.
 
     The refund is found by its amount, because rules without the journal did not always store the reference.
@@ -480,32 +491,33 @@ def _find_recorded_refund_id(file: str, entry: RefundFileEntry, occurrence: Book
     ]
     if not refunds:
         raise Problem(Refusal.PAYMENT_REFUSED.value)
-    reference = entry.money or file
+    reference = entry.money or file_id
     return max(
         refunds, key=lambda refund: (refund.reference == reference, refund.status is RefundStatus.SENT)
     ).id
 
 
 def _refunded_payment_lines(entry: RefundFileEntry, occurrence: BookedOccurrence) -> list[PaymentLine]:
+    """Return the payments that the entry refunds. An entry of release 0.7.0 names none, and covers all."""
     return [
         line for line in transfer_lines(occurrence) if not entry.payments or line.payment.id in entry.payments
     ]
 
 
 def _end_refund_command(
-    file: str, entry: RefundFileEntry, registration: Registration, status: RefundStatus, *, announced: bool
+    file_id: str, entry: RefundFileEntry, registration: Registration, status: RefundStatus, *, announced: bool
 ) -> EndRefund:
-    entry_refund_id = _refund_id(file, entry)
+    entry_refund_id = _refund_id(file_id, entry)
     source = MoneySource.TRANSFER
     return EndRefund(
-        registration.id,
-        registration.person,
-        entry_refund_id,
-        status,
-        entry.amount_minor,
-        source,
-        file,
-        announced,
+        registration=registration.id,
+        person=registration.person,
+        refund=entry_refund_id,
+        status=status,
+        amount_minor=entry.amount_minor,
+        source=source,
+        reference=file_id,
+        announced=announced,
     )
 
 

@@ -1,7 +1,11 @@
 """Lists the refunds that an organizer sends by bank transfer: one for each payer and account.
 
-The list covers refunds that are owed or already in a refund file, but not those that await the organizer's
-decision. The occurrences (dates) of a booking share one bank transfer, which is listed under each of them.
+Suppose that Ada booked three occurrences of a series together at €20 each, and cancels. Each occurrence is an
+event with a registration of its own, which gives three `RefundPart`s of €20. They form one `BankRefund` of
+€60, which appears in the list of each of the three events.
+
+The list covers refunds that are owed or already in an unsent refund file (a SEPA batch for the bank), but not
+money that the organizer may still keep as a fee.
 """
 
 from __future__ import annotations
@@ -91,7 +95,9 @@ class RefundPart(NamedTuple):
 
     @property
     def transfer_key(self) -> tuple[str, str, str]:
-        """The key that groups parts into one bank transfer: payer, account and file."""
+        """The key that groups parts into one bank transfer: payer ("" for the current holder), IBAN and
+        file.
+        """
         return (
             self.payer.contact.order if self.is_for_previous_holder else "",
             "" if self.account is None else self.account.iban,
@@ -226,14 +232,20 @@ class BankRefundList:
     async def _registrations(self, criteria: Filter, after: int, limit: int) -> list[Registration]:
         """Load matching registrations.
 
-        The search index is tried first, because the fallback query has to decode every order.
+        The search index is tried first, because the fallback query has to decode every registration. The
+        search ignores `after`, so its result is used only if it contains all matches.
         """
         with suppress(Unavailable):
             result = await self._people.find(PeopleQuery(criteria, limit=limit))
             if result.complete and result.total <= limit:
-                loaded = [await self._queries.registration(key) for key in result.registrations]
+                loaded = [
+                    await self._queries.registration(registration_id)
+                    for registration_id in result.registrations
+                ]
                 return [
-                    order for order in loaded if order and order.arrival > after and criteria.matches(order)
+                    registration
+                    for registration in loaded
+                    if registration and registration.arrival > after and criteria.matches(registration)
                 ]
         return await self._queries.registrations(criteria, after, limit)
 
@@ -258,28 +270,40 @@ class BankRefundList:
         for route in await self._accounts.routes(list(occurrences.values())):
             if route.line.refundable_minor:
                 routes.setdefault(route.line.registration, []).append(route)
-        pending = await self._files.pending_entries(occurrences[registration] for registration in routes)
+        pending = await self._files.pending_entries(
+            occurrences[registration_id] for registration_id in routes
+        )
+        # First the parts that are in files, with the account and amount stored there, then those still owed.
         entries = [pending_entry for pending_entries in pending.values() for pending_entry in pending_entries]
-        parts: dict[str, list[RefundPart]] = {registration: [] for registration in occurrences}
+        parts: dict[str, list[RefundPart]] = {registration_id: [] for registration_id in occurrences}
         for pending_entry, account in zip(
             entries, await self._accounts.accounts_in_files(entries), strict=True
         ):
-            registration = pending_entry.entry.registration
-            if included := [
-                route for route in routes[registration] if entries_with(route.line, [pending_entry])
+            registration_id = pending_entry.entry.registration
+            if entry_routes := [
+                route for route in routes[registration_id] if entries_with(route.line, [pending_entry])
             ]:
-                occurrence = occurrences[registration]
+                occurrence = occurrences[registration_id]
                 amount_minor = pending_entry.entry.amount_minor
                 is_unconfirmed = await self._unconfirmed.is_file_unconfirmed(pending_entry.file)
-                parts[registration].append(
-                    RefundPart(occurrence, included, amount_minor, account, pending_entry, is_unconfirmed)
+                parts[registration_id].append(
+                    RefundPart(
+                        occurrence=occurrence,
+                        routes=entry_routes,
+                        amount_minor=amount_minor,
+                        account=account,
+                        pending=pending_entry,
+                        is_unconfirmed=is_unconfirmed,
+                    )
                 )
-        unconfirmed = await self._unconfirmed.payments([occurrences[registration] for registration in routes])
-        for registration, registration_routes in routes.items():
+        unconfirmed = await self._unconfirmed.payments(
+            [occurrences[registration_id] for registration_id in routes]
+        )
+        for registration_id, registration_routes in routes.items():
             # The amount of an unreserved file entry still counts as owed, and would be listed twice.
-            if all(pending_entry.entry.reserved for pending_entry in pending[registration]):
-                parts[registration] += _owed_parts(
-                    occurrences[registration], registration_routes, unconfirmed
+            if all(pending_entry.entry.reserved for pending_entry in pending[registration_id]):
+                parts[registration_id] += _owed_parts(
+                    occurrences[registration_id], registration_routes, unconfirmed
                 )
         return parts
 
@@ -287,6 +311,10 @@ class BankRefundList:
 def _owed_parts(
     occurrence: BookedOccurrence, routes: Sequence[RefundRoute], unconfirmed: Container[tuple[str, str]]
 ) -> Iterator[RefundPart]:
+    """Yield a part per payer and account for the money that is owed and in no file.
+
+    `unconfirmed` holds the (registration id, payment id) pairs that may have been refunded before a restore.
+    """
     by_recipient = dict[tuple[str, str], list[RefundRoute]]()
     for route in routes:
         if route.line.owed_minor:
@@ -298,10 +326,10 @@ def _owed_parts(
             (route.line.registration, route.line.payment.id) in unconfirmed for route in owed_routes
         )
         yield RefundPart(
-            occurrence,
-            owed_routes,
-            amount_minor,
-            owed_routes[0].account,
+            occurrence=occurrence,
+            routes=owed_routes,
+            amount_minor=amount_minor,
+            account=owed_routes[0].account,
             pending=None,
             is_unconfirmed=is_unconfirmed,
         )

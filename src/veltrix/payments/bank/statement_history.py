@@ -1,4 +1,8 @@
-"""Stores the payments of imported bank statements, to detect identical and similar ones in later files.
+"""Stores the payments of imported bank statements, so that overlapping statements record nothing twice.
+
+A row that is uploaded again has the same hash, its key. But if the organizer exports the same week first as
+CSV and then as XML, one transfer can have two different rows. `SimilarPayments` finds such pairs, so that the
+organizer can review them.
 
 Names, accounts and texts are stored only as three-byte digests, which distinguish payers without identifying
 them.
@@ -44,7 +48,9 @@ class SeenPayment(msgspec.Struct, omit_defaults=True):
     sender: str = ""
     """A digest of the payer's name, or of the transfer's text if there is no name."""
     name: str = ""
+    """A digest of the payer's name; empty if unknown."""
     iban: str = ""
+    """A digest of the payer's IBAN; empty if unknown."""
     command: str = ""
     """The id of the command that records the payment."""
     questions: tuple[str, ...] = ()
@@ -174,6 +180,7 @@ class SeenPaymentStore:
 
 
 def _day_index_key(day: str) -> str:
+    """Return the value of a record's indexed field `about`, by which one day's payments are loaded."""
     return "bank-day." + "-".join(map(str, day_comparison_key(day)))
 
 

@@ -144,24 +144,25 @@ class StatementImporter:
         An organizer's imports run one at a time, because each must see the results of the previous one.
         """
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK) as lock:
-            planned = await self._planner.plan(scope, statement.payments)
+            statement_plan = await self._planner.plan(scope, statement.payments)
             # Fail before any change if an event's version of the business rules is too old for imports.
-            for event in {match.current.event for plan in planned.plans for match in plan.matches}:
+            for event in {match.current.event for plan in statement_plan.plans for match in plan.matches}:
                 await self._recorder.require_rules(event)
             reports = {
                 plan.payment.key: report_payment(plan, scope, request.language, dry_run=dry_run)
-                for plan in planned.plans
+                for plan in statement_plan.plans
             }
+            # The statement also shows who has not paid by their deadline. Those reservations are released.
             overdue = unpaid_reservations(
-                self._queries, scope, planned.plans, statement.ignored, self._clock.now_ms()
+                self._queries, scope, statement_plan.plans, statement.ignored, self._clock.now_ms()
             )
             unpaid = [registration async for registration in overdue]
             if lock.lost:
                 raise Problem("unavailable").retry_after(5)
             if not dry_run:
-                await self._apply(request, planned, reports)
+                await self._apply(request, statement_plan, reports)
                 await run_concurrently(
-                    lambda order: self._recorder.release_overdue_hold(request, order), unpaid
+                    lambda reservation: self._recorder.release_overdue_hold(request, reservation), unpaid
                 )
                 events = (
                     [ALL_EVENTS]
@@ -178,28 +179,33 @@ class StatementImporter:
     async def _apply(
         self, request: HttpRequest, planned: StatementPlan, reports: dict[str, BankPayment]
     ) -> None:
+        """Carry out the plans, and update `reports` (by payment key) with the outcomes."""
         plans = planned.plans
         open_questions = list(planned.questions.open.values())
+        # Old releases asked about one payment in several events. Close the copies of recorded payments.
         await close_leftover_questions(
             self._questions, self._recorder, request, open_questions, self._clock.now_ms()
         )
+        # Store the ids of each payment's command and questions before using them, so that a repeated import
+        # finds them after a crash.
         seen_payments = {
             plan.payment.key: plan.seen for plan in plans if plan.seen.command or plan.seen.questions
         }
         await self._history.save(
             request.organizer_key.organizer, seen_payments, planned.history, self._clock.now_ms()
         )
+        # Questions from old releases do not know their payment's key yet.
         for key, payment in seen_payments.items():
-            for question in payment.questions:
-                if (record := planned.questions.open.get(question)) and not record.value.payment_key:
+            for question_id in payment.questions:
+                if (record := planned.questions.open.get(question_id)) and not record.value.payment_key:
                     await self._questions.set_payment_key(record, key)
         # Payments for one booking are recorded in order, because each is split by what is still due.
         by_balance: dict[Balance, list[Plan]] = defaultdict(list)
         for plan in plans_with_action(Action.RECORD, plans):
             by_balance[plan.matches[0].balance].append(plan)
 
-        async def record_in_order(group: list[Plan]) -> None:
-            for plan in group:
+        async def record_in_order(booking_plans: list[Plan]) -> None:
+            for plan in booking_plans:
                 await self._record(request, plan, reports[plan.payment.key])
 
         await run_concurrently(record_in_order, by_balance.values())
@@ -229,27 +235,29 @@ class StatementImporter:
             report.balance = balance_out(updated, statement_of(event, updated))
 
     async def _queue_for_review(self, request: HttpRequest, plan: Plan) -> None:
+        """Store the plan's question if it is new, and hold the suggested registrations' seats meanwhile."""
         payment = plan.payment
-        parts = plan.suggestion.parts
+        suggested_split = plan.suggestion.parts
         if plan.action is Action.QUEUE_FOR_REVIEW and plan.reason is not None:
+            # Old releases cannot read the reason for a returned refund, so only `refund` marks one.
             reason = plan.reason if plan.refund is None else Reason.RECORDED_BEFORE
             question = UnmatchedPayment(
-                reason,
-                payment.amount_minor,
-                payment.currency,
-                payment.day,
-                list(parts),
-                plan.suggestion.matched_by,
+                reason=reason,
+                amount_minor=payment.amount_minor,
+                currency=payment.currency,
+                day=payment.day,
+                suggestion=list(suggested_split),
+                by=plan.suggestion.matched_by,
                 elsewhere=plan.is_partial,
                 payment_key=payment.key,
                 refund=plan.refund,
                 events=sorted({match.referenced.event for match in plan.matches}),
                 orders=plan.orders,
             )
-            suggested = [await self._queries.registration(part.registration) for part in parts]
+            suggested = [await self._queries.registration(part.registration) for part in suggested_split]
             registrations = [registration for registration in suggested if registration is not None]
             await self._questions.add(
                 request.organizer_key.organizer, plan.question_event, plan.question, question, plan.payer,
                 registrations, self._clock.now_ms(),
             )  # fmt: skip
-        await self._recorder.mark_under_review(request, parts, plan.question, answered=False)
+        await self._recorder.mark_under_review(request, suggested_split, plan.question, answered=False)

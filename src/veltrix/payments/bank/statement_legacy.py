@@ -45,13 +45,13 @@ class LegacyImports:
     async def recognize(self, plans: Sequence[Plan]) -> None:
         """Add the claimed ids to each `plan.seen`, or flag a possible duplicate if the match is uncertain."""
         await run_concurrently(self._claim_row_hash_id, plans)
-        events = sorted(self._questions.legacy_events)
-        groups: dict[IdGroup, list[Plan]] = defaultdict(list)
+        legacy_event_ids = sorted(self._questions.legacy_events)
+        plans_by_group: dict[IdGroup, list[Plan]] = defaultdict(list)
         for plan in plans:
             if not await self._ids.is_recorded(plan.seen.command):
-                for group in self._groups_of(plan, events):
-                    groups[group].append(plan)
-        await run_concurrently(lambda group: self._claim_ids(group, groups[group]), groups)
+                for group in self._groups_of(plan, legacy_event_ids):
+                    plans_by_group[group].append(plan)
+        await run_concurrently(lambda group: self._claim_ids(group, plans_by_group[group]), plans_by_group)
 
     def _groups_of(self, plan: Plan, events_with_questions: Sequence[str]) -> list[IdGroup]:
         """Return the id groups in which an earlier release may have stored the payment.
@@ -90,7 +90,9 @@ class LegacyImports:
     async def _claim_ids(self, group: IdGroup, plans: list[Plan]) -> None:
         """Assign the group's legacy ids to the plans, or flag possible duplicates if that is ambiguous.
 
-        An id is settled if its payment was recorded or its question was answered.
+        An id is settled if its payment was recorded or its question was answered. With two settled ids and
+        two equal transfers in the file, each transfer normally claims one. With three transfers, all are
+        flagged.
         """
         unclaimed = await self._ids.legacy_ids(group, len(plans))
         open_ids = [ids for ids in unclaimed if ids.question in self._questions.open]
@@ -116,19 +118,21 @@ class LegacyImports:
         """Claim the open questions whose stored row equals a payment's, and return the remaining plans."""
         records = [self._questions.open[ids.question] for ids in open_ids]
         remaining_plans = list[Plan]()
-        by_row = defaultdict(list)
+        question_ids_by_row = defaultdict(list)
         for record, payer in zip(records, await self._store.payers(records), strict=True):
-            by_row[record.value.day, payer].append(record.id)
+            question_ids_by_row[record.value.day, payer].append(record.id)
         for plan in plans:
-            if matching_questions := by_row.get((plan.payment.day, plan.payer)):
+            if matching_questions := question_ids_by_row.get((plan.payment.day, plan.payer)):
                 plan.seen.questions += (matching_questions.pop(0),)
             else:
                 remaining_plans.append(plan)
         return remaining_plans
 
     async def _may_be_new(self, group: IdGroup, plans: list[Plan], settled_ids: list[PaymentIds]) -> bool:
-        """Whether the payments may be new: money is still due, the account differs from the stored one, or
-        the date is after the earlier import.
+        """Whether the payments may be new transfers, although there are enough old ids for them.
+
+        This is so if the buyer still owes money and so had a reason to pay again, if they came from another
+        account than the stored one, or if one is dated after the earlier import.
         """
         match = next((match for match in plans[0].matches if match.referenced.id == group.registration), None)
         if match is None:
@@ -143,4 +147,5 @@ class LegacyImports:
         recorded_ms = max((decision.log_time_ms for decision in decisions), default=self._now_ms)
         zone = self._scope.events[group.event].spec.time_zone
         recorded_day, today = (local_day(at_ms, zone).isoformat() for at_ms in (recorded_ms, self._now_ms))
+        # A date in the future cannot be right, so it is no evidence.
         return any(recorded_day < plan.payment.day <= today for plan in plans)

@@ -1,7 +1,11 @@
 """Finds the registrations that the payments of a bank statement may be for.
 
-A payment is matched by its payment reference, which encodes an event and a number. For payments without a
-reference, this module lists all registrations with an amount due (debtors) as candidates.
+Buyers copy a payment reference into their transfer, which encodes an event and a number. For payments without
+one, this module lists all registrations with an amount due (debtors) as candidates.
+
+A booking of several occurrences of a series has a registration for each, but is paid as a whole: a transfer
+of €60 with one reference settles three occurrences of €20. These registrations therefore share a `Balance`.
+The `scope` names the events for which the statement is imported, and the caller's API key.
 """
 
 from __future__ import annotations
@@ -68,10 +72,11 @@ class Match:
 
 @dataclass(frozen=True, slots=True)
 class ReferenceMatches:
-    """Matches keyed by (event, reference number). `out_of_scope` holds only the id of the matched event."""
+    """What each payment reference leads to, by (event id, reference number)."""
 
     in_scope: dict[tuple[str, int], Match]
     out_of_scope: dict[tuple[str, int], str]
+    """Only the event id, for registrations that the import does not cover or the caller may not access."""
 
 
 class PaymentMatcher:
@@ -93,27 +98,30 @@ class PaymentMatcher:
         """Resolve the payments' references, reading each referenced event's registrations only once."""
         references: dict[str, set[int]] = defaultdict(set)
         for payment in payments:
-            for event, numbers in payment.references.items():
-                references[event].update(numbers)
+            for event_id, numbers in payment.references.items():
+                references[event_id].update(numbers)
         matches = ReferenceMatches({}, {})
         balances = dict[str, Balance]()
-        for event, event_numbers in references.items():
-            async for number, referenced, payer in self._find_by_reference(event, event_numbers):
+        for event_id, event_numbers in references.items():
+            async for number, referenced, payer in self._find_by_reference(event_id, event_numbers):
                 current = (
                     await self._bookings.current_registration(scope.organizer, referenced.id) or referenced
                 )
                 if not scope.key.can_access_event(current.event) or not any(
-                    map(scope.includes, (event, current.event))
+                    map(scope.includes, (event_id, current.event))
                 ):
-                    matches.out_of_scope[event, number] = current.event
+                    matches.out_of_scope[event_id, number] = current.event
                     continue
-                order = await self._allocator.payable_occurrences(
+                booking = await self._allocator.payable_occurrences(
                     scope.key, current, only_payer(current, [payer])
                 )
-                booking_ids = _ids_sharing_balance(order, current)
+                booking_ids = _ids_sharing_balance(booking, current)
+                # A booking's matches share one mutable balance, so each payment sees the earlier ones.
                 if booking_ids[0] not in balances:
-                    balances[booking_ids[0]] = await self._balance(order, current)
-                matches.in_scope[event, number] = Match(referenced, current, balances[booking_ids[0]], payer)
+                    balances[booking_ids[0]] = await self._balance(booking, current)
+                matches.in_scope[event_id, number] = Match(
+                    referenced, current, balances[booking_ids[0]], payer
+                )
         return matches
 
     async def debtors(self, scope: StatementScope, excluded: Iterable[str]) -> dict[str, DebtorIndex]:
@@ -124,6 +132,7 @@ class PaymentMatcher:
         debtors = defaultdict[str, list[Debtor]](list)
         skipped = set(excluded)
         for event in sorted(scope.events_in_scope(), key=lambda event: event.spec.starts_ms()):
+            # An import for all events skips those that expect no payments.
             if not scope.event and (event.spec.payment is None or event.status is EventStatus.CANCELLED):
                 continue
             for criteria in (
@@ -137,14 +146,15 @@ class PaymentMatcher:
     async def _debtors_among(
         self, scope: StatementScope, registrations: list[Registration], skipped: set[str]
     ) -> list[Debtor]:
+        """Return the debtors, and add their bookings to `skipped`, so that each booking is listed once."""
         debtors = list[Debtor]()
         decrypted = await decrypt_registrations(self._vault, registrations)
         for registration, data in zip(registrations, decrypted, strict=True):
             if registration.id in skipped:
                 continue
-            order = await self._allocator.payable_occurrences(scope.key, registration)
-            skipped.update(_ids_sharing_balance(order, registration))
-            if due_minor := sum(payable_amounts(order, registration).values()):
+            booking = await self._allocator.payable_occurrences(scope.key, registration)
+            skipped.update(_ids_sharing_balance(booking, registration))
+            if due_minor := sum(payable_amounts(booking, registration).values()):
                 name = "" if data.person is None else data.person.name
                 debtors.append(Debtor(registration, due_minor, frozenset(phonetic_key(name).split())))
         return debtors
@@ -170,22 +180,22 @@ class PaymentMatcher:
             except Problem:  # the event's keys were destroyed after the retention period
                 return
             yield page
-            await asyncio.sleep(0)
+            await asyncio.sleep(0)  # let other requests run during a long scan
 
-    async def _balance(self, order: OrderOccurrences, registration: Registration) -> Balance:
+    async def _balance(self, booking: OrderOccurrences, registration: Registration) -> Balance:
         transferred = await follow_transfers(self._queries, registration)
-        payable = payable_amounts(order, registration) | {
+        payable = payable_amounts(booking, registration) | {
             other.id: payable_minor(other) for other in transferred
         }
         event = (await self._event_cache.find(registration.event)).event
         return Balance(
-            _ids_sharing_balance(order, registration),
-            sum(payable.values()),
-            statement_of(event, registration).paid_minor,
-            manual_payment_amounts(order, BookedOccurrence(registration, event)),
+            registrations=_ids_sharing_balance(booking, registration),
+            due_minor=sum(payable.values()),
+            paid_minor=statement_of(event, registration).paid_minor,
+            manual_amounts=manual_payment_amounts(booking, BookedOccurrence(registration, event)),
         )
 
 
-def _ids_sharing_balance(order: OrderOccurrences, registration: Registration) -> list[str]:
+def _ids_sharing_balance(booking: OrderOccurrences, registration: Registration) -> list[str]:
     """Return the ids of the registrations that were booked together and so have one balance."""
-    return [occurrence.registration.id for occurrence in order.held] or [registration.id]
+    return [occurrence.registration.id for occurrence in booking.held] or [registration.id]

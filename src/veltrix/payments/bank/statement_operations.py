@@ -1,7 +1,10 @@
-"""API operations that import bank statements, either for one event or for all events.
+"""API operations that import bank statements, to record the buyers' transfers as payments.
 
-A table whose columns are not recognized is uploaded first. It is stored encrypted for a day, and imported
-once the organizer has mapped its columns.
+Usually one request sends and imports the file. A table whose columns are not recognized is uploaded first,
+stored encrypted for a day, and imported once the organizer has mapped its columns.
+
+Each handler has two routes, for one event and for all events; its `scope` says which. If a request is
+repeated with the same idempotency key, the method named by `replay` answers instead, and changes nothing.
 """
 
 from __future__ import annotations
@@ -43,7 +46,9 @@ _MEDIA_TYPES: Final = (
 _UPLOAD_PREFIX: Final = "pay_"
 _DECIMAL_SEPARATORS: Final = {"": "", "point": ".", "comma": ","}
 _AMOUNT_FIELDS: Final = (StatementField.AMOUNT, StatementField.CREDIT)
+"""The fields that give incoming amounts. A mapping needs at least one of them."""
 _REPEATABLE_FIELDS: Final = (StatementField.TEXT, StatementField.PAYER)
+"""The fields to which several columns may be mapped."""
 
 
 class BankUploadOut(msgspec.Struct):
@@ -77,6 +82,7 @@ class BankColumns(msgspec.Struct, forbid_unknown_fields=True):
 class _Upload(msgspec.Struct):
     file: StoredFile
     seen: FileOverview
+    """The detected columns, with sample values."""
 
 
 _DRY_RUN: Final = QueryParam(

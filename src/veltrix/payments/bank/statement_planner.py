@@ -173,8 +173,8 @@ def _new_plan(
 def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex) -> None:
     """Take into account the questions that earlier imports created for this payment.
 
-    Matches are dropped if their event already has an open or answered question. If nothing is left to decide,
-    the action becomes under review, dismissed or already recorded.
+    One transfer can pay for events A and B. If an import for A has already asked about it, only the match for
+    B is left. If nothing is left, the action becomes under review, dismissed or already recorded.
     """
     question_ids = plan.seen.questions
     open_questions = [questions.open[question] for question in question_ids if question in questions.open]
@@ -186,13 +186,13 @@ def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex
         }
         open_questions = [record for record in open_questions if unsettled_events & events_of(record)]
         events_without_question = unsettled_events.difference(*map(events_of, open_questions))
-        if remaining := [
+        if unasked_matches := [
             match for match in plan.matches if match.referenced.event in events_without_question
         ]:
-            plan.is_partial |= len(remaining) < len(plan.matches)
-            plan.matches = remaining
+            plan.is_partial |= len(unasked_matches) < len(plan.matches)
+            plan.matches = unasked_matches
             return
-    elif questions.is_recorded(question_ids):
+    elif questions.is_recorded(question_ids):  # no reference, but the organizer has assigned the payment
         open_questions = []
     else:
         open_questions = [record for record in open_questions if scope.includes(record.document.event)]
@@ -225,17 +225,18 @@ def _attach_open_question(plan: Plan, record: Record[UnmatchedPayment]) -> None:
 def _flag_possible_duplicates(plans: Sequence[Plan], history: Mapping[str, Record[SeenPayment]]) -> None:
     """Compare new payments with those of earlier imports, and of earlier files in the same archive."""
     similar = SimilarPayments()
-    files = defaultdict[int, dict[str, Plan]](dict)
+    plans_by_file = defaultdict[int, dict[str, Plan]](dict)
     for key, record in history.items():
         similar.add(key, record.value)
     for plan in plans:
-        for file in plan.payment.files:
-            files[file][plan.payment.key] = plan
-    for file, plans_by_key in sorted(files.items()):
+        for file_index in plan.payment.files:
+            plans_by_file[file_index][plan.payment.key] = plan
+    for file_index, plans_by_key in sorted(plans_by_file.items()):
         new_plans = [
             plan
             for plan in plans_with_action(Action.RECORD, plans_by_key.values())
-            if plan.payment.files[0] == file
+            # A payment that appears in several files is checked only with the first.
+            if plan.payment.files[0] == file_index
         ]
         for plan in new_plans:
             plan.may_be_duplicate |= similar.has_similar(plan.seen, plans_by_key)
@@ -255,6 +256,7 @@ def _classify(plan: Plan, scope: StatementScope, currencies: set[str]) -> None:
 
 
 def _review_reason(plan: Plan, scope: StatementScope, currencies: set[str]) -> Reason | None:
+    """Return why the organizer must review the payment, or None if it can be recorded."""
     if plan.refund is not None:
         return Reason.RETURNED_REFUND
     payment, matches = plan.payment, plan.distinct_matches
@@ -270,9 +272,10 @@ def _review_reason(plan: Plan, scope: StatementScope, currencies: set[str]) -> R
     balance = matches[0].balance
     missing_minor = balance.due_minor - payment.amount_minor
     total_minor = balance.due_minor + balance.paid_minor
-    if payment.amount_minor in balance.manual_amounts:
+    if payment.amount_minor in balance.manual_amounts:  # the organizer may have entered it by hand
         return Reason.RECORDED_BEFORE
-    # An overpayment or a small shortfall needs review. A larger shortfall is recorded as a part payment.
+    # An overpayment or a small shortfall (95 paid of 100) needs review. A larger shortfall (50 of 100) is
+    # recorded as a part payment.
     if missing_minor < 0:
         return Reason.TOO_MUCH
     return (
@@ -283,6 +286,10 @@ def _review_reason(plan: Plan, scope: StatementScope, currencies: set[str]) -> R
 
 
 def _suggest_by_reference(plan: Plan) -> MatchSuggestion:
+    """Suggest a split among the referenced registrations.
+
+    If part of the payment is for another event (`is_partial`), no more than their amount due is suggested.
+    """
     due = [(match.current.id, match.balance.due_minor) for match in plan.distinct_matches]
     amount_minor = plan.payment.amount_minor
     if plan.is_partial:
@@ -340,15 +347,19 @@ async def unpaid_reservations(
         unpaid_filter = Filter(event.id, SEATED, payments=frozenset({PaymentState.DUE}))
         today = local_day(now_ms, zone).isoformat()
         last_day = max((day for day in days if day <= today), default="")
-        async for order in all_registrations(queries, unpaid_filter):
-            due_ms = order.overdue_since_ms
-            is_covered = (
-                due_ms
-                and local_day(due_ms, zone).isoformat() < last_day
-                and order.id not in possibly_paid_ids
+        async for registration in all_registrations(queries, unpaid_filter):
+            deadline_ms = registration.overdue_since_ms
+            is_shown_unpaid = (
+                deadline_ms
+                and local_day(deadline_ms, zone).isoformat() < last_day
+                and registration.id not in possibly_paid_ids
             )
-            if is_covered and not payment_of(order).opened and overdue_until_ms(event.spec, order) <= now_ms:
-                yield order
+            if (
+                is_shown_unpaid
+                and not payment_of(registration).opened  # no online payment is in progress
+                and overdue_until_ms(event.spec, registration) <= now_ms
+            ):
+                yield registration
 
 
 def _events_of_account(scope: StatementScope, plans: Sequence[Plan]) -> list[Event]:

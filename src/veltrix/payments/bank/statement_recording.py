@@ -1,6 +1,9 @@
-"""Records incoming bank transfers by submitting commands to the event's log and waiting for their decisions.
+"""Records incoming bank transfers as payments of registrations.
 
-It is used by the statement import, and when the organizer assigns an unmatched payment (a "question").
+Registrations change only through commands, which are appended to the event's log and then accepted or
+refused. A command id (`identity`) is decided only once, so a retry under the same id records nothing twice.
+
+The callers are the statement import, and the review of unmatched payments ("questions").
 """
 
 from __future__ import annotations
@@ -68,8 +71,7 @@ class BankTransferRecorder:
         identity: str,
         transfer: ImportedTransfer,
     ) -> Registration | None:
-        """Record a payment under the command id `identity`, and store its bank details for refunds and
-        accounting.
+        """Record a payment, and store its bank details for refunds and accounting.
 
         Returns the updated registration. Raises `Problem`, including when the payment is refused.
         """
@@ -77,9 +79,10 @@ class BankTransferRecorder:
         cached_event = await self._event_cache.find(registration.event)
         command = replace(command, day=bank_day(self._clock, cached_event, registration, transfer.day))
         account = transfer.account
+        # If the ticket has changed hands and the reference does not say who paid, the account may tell.
         if account != NO_ACCOUNT and not command.payer:
-            owner = await self._refund_accounts.owner_of(registration, account)
-            command = replace(command, payer=owner or UNSET)
+            payer_order = await self._refund_accounts.owner_of(registration, account)
+            command = replace(command, payer=payer_order or UNSET)
         # The allocator records the payment only if it must be split among the dates of a booking.
         if await self._allocator.record(api_key, registration, command, identity):
             updated = await self._queries.registration(registration.id)
@@ -103,15 +106,19 @@ class BankTransferRecorder:
         Each plan pairs a payment of the bank statement with the registrations that it matches. The details
         are stored only under the payer's encryption key, so that erasing the payer erases them too.
         """
-        plans = {imported_reference(plan.payment.key): plan for plan in recorded_plans if plan.matches}
-        for reference in await self._refund_accounts.references_without_transfer(organizer, plans):
-            plan = plans[reference]
+        plan_by_reference = {
+            imported_reference(plan.payment.key): plan for plan in recorded_plans if plan.matches
+        }
+        for reference in await self._refund_accounts.references_without_transfer(
+            organizer, plan_by_reference
+        ):
+            plan = plan_by_reference[reference]
             registration = plan.matches[0].current
             received_payments = statement_of(await self.find_event(registration.event), registration).arrivals
-            payer = next(
+            payer_order = next(
                 (payment.payer for payment in received_payments if payment.reference == reference), None
             )
-            if payer is not None and await find_buyer(self._queries, registration, payer):
+            if payer_order is not None and await find_buyer(self._queries, registration, payer_order):
                 transfer = imported_transfer(plan.payer, plan.payment.day, plan.payment.key)
                 await self._refund_accounts.save_incoming_transfer(registration, reference, transfer)
 
@@ -158,7 +165,11 @@ def imported_transfer(payer: BankPayerDetails | None, day: str, payment_key: str
 def transfer_command(
     registration: Registration, amount_minor: int, key: str, orders: Iterable[str]
 ) -> RecordPayment:
-    """Build the command that records a bank transfer, whose references belong to `orders`."""
+    """Build the command that records a bank transfer.
+
+    `key` identifies the transfer. Each successive holder of a ticket has an order with its own payment
+    reference, and `orders` are those that the transfer names. The payer stays unset unless they identify one.
+    """
     payer = only_payer(registration, orders) or UNSET
     return RecordPayment(
         registration.id,

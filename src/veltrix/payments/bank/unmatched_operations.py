@@ -1,5 +1,11 @@
-"""API operations on unmatched payments ("payment questions" in the API): bank transfers that could not be
-recorded automatically. The organizer lists them, and assigns them to registrations or dismisses them."""
+"""API operations on "questions": bank transfers that a statement import could not record automatically.
+
+For example, €80 arrives without a payment reference, and the import suggests a registration by the payer's
+name. The organizer answers by recording the payment as suggested, splitting it among registrations ("parts"),
+or dismissing it. The chosen parts are stored first, so that a retry completes an interrupted answer.
+
+Each operation has two routes, for one event and for all events; its `scope` says which.
+"""
 
 from __future__ import annotations
 
@@ -310,10 +316,10 @@ class UnmatchedPaymentOperations:
             if question is None or not _is_in_scope(question, scope):
                 raise Problem("unknown_payment")
             if dismissed is not None:
-                value = dismissed.value
+                payment = dismissed.value
                 if await self._is_recorded_elsewhere(dismissed):
-                    value = msgspec.structs.replace(value, reason=Reason.RECORDED_BEFORE, refund=None)
-                question = await self._questions.reopen(dismissed, value, self._ports.clock.now_ms())
+                    payment = msgspec.structs.replace(payment, reason=Reason.RECORDED_BEFORE, refund=None)
+                question = await self._questions.reopen(dismissed, payment, self._ports.clock.now_ms())
         (payer,) = await self._questions.payers([question])
         return await self._question_out(request, question, payer)
 
@@ -331,16 +337,21 @@ class UnmatchedPaymentOperations:
     async def _is_recorded_elsewhere(self, question: _Question) -> bool:
         """Whether a payment that was dismissed for one event has since been recorded for another."""
         organizer = question.document.organizer
-        value = question.value
-        # `elsewhere` means that part of the payment is for another event.
-        covers_whole_payment = value.payment_key and not value.reversal and not value.elsewhere
-        seen = await self._history.get(organizer, value.payment_key) if covers_whole_payment else None
-        if seen is None:
+        payment = question.value
+        # A question may be about only part of a payment: an amount that was taken back from a registration
+        # (`reversal`), or one event's share of it (`elsewhere`).
+        covers_whole_payment = payment.payment_key and not payment.reversal and not payment.elsewhere
+        history_entry = (
+            await self._history.get(organizer, payment.payment_key) if covers_whole_payment else None
+        )
+        if history_entry is None:
             return False
-        decided = await self._ports.queries.decision(seen.command) if seen.command else None
-        if decided is not None and decided[0].outcome is Outcome.ACCEPTED:
+        decision_and_fact = (
+            await self._ports.queries.decision(history_entry.command) if history_entry.command else None
+        )
+        if decision_and_fact is not None and decision_and_fact[0].outcome is Outcome.ACCEPTED:
             return True
-        return (await self._questions.index(organizer)).is_recorded(seen.questions)
+        return (await self._questions.index(organizer)).is_recorded(history_entry.questions)
 
     async def _answer(self, request: HttpRequest, body: AnswerBody | None) -> Settled:
         """Record a payment, or dismiss it if `body` is None. An interrupted answer is completed instead."""
@@ -351,6 +362,7 @@ class UnmatchedPaymentOperations:
                 return Settled([])
             # `decided` is the allocation that an earlier, interrupted answer has stored, if any.
             is_as_suggested = body is not None and body.parts is None and not question.value.decided
+            # `refund` is a refund that the bank seems to have sent back. Accepting that marks it as returned.
             refund = question.value.refund if is_as_suggested else None
             if refund is not None:
                 await self._returned.mark_returned(scope, refund)
@@ -363,10 +375,12 @@ class UnmatchedPaymentOperations:
                     raise Problem("unavailable").retry_after(1)
             settled_events = None if refund else _settled_events(question, scope)
             dismissed = not refund and _stays_unrecorded(question.value)
+            # Only a dismissal keeps a copy of the question, from which it can be reopened.
             if refund or question.value.decided:
                 await self._questions.forget_dismissed(scope.organizer, question.id)
             else:
                 await self._questions.keep_dismissed(question, self._ports.clock.now_ms())
+            # This question is closed last, so that a retry still finds it after a crash.
             for other in await self._other_questions_for_payment(question):
                 if not other.value.decided and (settled_events is None or events_of(other) <= settled_events):
                     await self._close(request, other, settled_events, dismissed=dismissed)
@@ -384,6 +398,9 @@ class UnmatchedPaymentOperations:
         raise Problem("unknown_payment")
 
     async def _close_leftovers(self, request: HttpRequest, questions: list[_Question]) -> set[str]:
+        """Close old releases' questions whose payment was recorded for another event, and return their
+        ids.
+        """
         now_ms = self._ports.clock.now_ms()
         return await close_leftover_questions(self._questions, self._recorder, request, questions, now_ms)
 
@@ -401,17 +418,17 @@ class UnmatchedPaymentOperations:
 
         Follows rebookings, and omits registrations that the API key may not access.
         """
-        registrations, parts, debts = dict[str, Registration](), list[Part](), dict[str, int]()
+        registrations, parts, due_by_registration = dict[str, Registration](), list[Part](), dict[str, int]()
         for part in question.suggestion:
             if registration := await self._current_registration(scope, part.registration):
                 registrations[registration.id] = registration
                 parts.append(Part(registration.id, part.amount_minor))
                 payer = only_payer(registration, question.orders)
-                order = await self._allocator.payable_occurrences(scope.key, registration, payer)
-                debts[registration.id] = sum(payable_amounts(order, registration).values())
+                booking = await self._allocator.payable_occurrences(scope.key, registration, payer)
+                due_by_registration[registration.id] = sum(payable_amounts(booking, registration).values())
         return [
-            (registrations[part.registration], part.amount_minor, debts[part.registration])
-            for part in still_suggested(question.by, parts, debts)
+            (registrations[part.registration], part.amount_minor, due_by_registration[part.registration])
+            for part in still_suggested(question.by, parts, due_by_registration)
         ]
 
     async def _current_registration(self, scope: EventScope, registration_id: str) -> Registration | None:
@@ -466,18 +483,18 @@ class UnmatchedPaymentOperations:
 
     async def _record_parts(self, request: HttpRequest, question: _Question) -> None:
         organizer = question.document.organizer
-        value = question.value
+        payment = question.value
         (payer,) = await self._questions.payers([question])
-        transfer = imported_transfer(payer, value.day, value.payment_key)
-        for part in value.decided:
+        transfer = imported_transfer(payer, payment.day, payment.payment_key)
+        for part in payment.decided:
             registration = await self._ports.queries.registration(part.registration)
             if registration is None:
                 raise Problem("unavailable").retry_after(1)
             command = replace(
                 transfer_command(
-                    registration, part.amount_minor, question.id.removeprefix(PREFIX), value.orders
+                    registration, part.amount_minor, question.id.removeprefix(PREFIX), payment.orders
                 ),
-                accept_less=value.accept_less or UNSET,
+                accept_less=payment.accept_less or UNSET,
                 question=question.id,
             )
             identity = command_id(
@@ -544,6 +561,7 @@ def _is_in_scope(question: _Question, scope: EventScope) -> bool:
 
 
 def _check_sum(question: UnmatchedPayment, amounts: Iterable[int]) -> None:
+    """Require the parts to add up to the payment. Less is allowed if the rest is for another event."""
     sum_minor = sum(amounts)
     if not sum_minor:
         raise invalid_body(FieldFault("/parts", "missing"))
@@ -569,9 +587,10 @@ def _settled_events(question: _Question, scope: EventScope) -> frozenset[str] | 
     Recording the full amount settles all events, and dismissing settles the scope. If the payment is for
     several events, only the question's part is settled.
     """
-    value = question.value
-    if sum(part.amount_minor for part in value.decided) == value.amount_minor:
+    payment = question.value
+    if sum(part.amount_minor for part in payment.decided) == payment.amount_minor:
         return None
-    if scope.event or value.elsewhere:
+    if scope.event or payment.elsewhere:
         return events_of(question)
+    # An API key that is restricted to certain events can dismiss the payment only for those.
     return events_of(question) | scope.key.events if scope.key.events else None

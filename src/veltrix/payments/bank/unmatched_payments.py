@@ -1,8 +1,11 @@
 """Stores unmatched payments ("questions"): bank transfers that wait for the organizer's decision.
 
-The payer's details are encrypted with the keys of every possible payer, so erasing any of them erases the
-details. An answered question is replaced by a small `Answer`. A dismissed one is also kept for a while, so
-that it can be reopened.
+A statement import opens a question, such as for a transfer without a payment reference. When the organizer
+assigns or dismisses it, a small `Answer` replaces it, so that the next import does not ask again. A dismissed
+question is also kept for a while, so that it can be reopened.
+
+Erasing a person destroys their encryption key. The payer's details are encrypted in layers, with the key of
+each possible payer, so erasing any of them makes the details unreadable.
 """
 
 from __future__ import annotations
@@ -49,12 +52,12 @@ class Reason(StrEnum):
 
     NO_REFERENCE = "no_reference"
     SEVERAL_REFERENCES = "several_references"
-    RECORDED_BEFORE = "recorded_before"
+    RECORDED_BEFORE = "recorded_before"  # possibly a duplicate
     TOO_MUCH = "too_much"
     TOO_LITTLE = "too_little"
     OTHER_CURRENCY = "other_currency"
-    REVERSED = "reversed"
-    RETURNED_REFUND = "returned_refund"
+    REVERSED = "reversed"  # recorded by mistake, and taken back by the organizer
+    RETURNED_REFUND = "returned_refund"  # looks like a refund that the bank has sent back
 
 
 class SentRefund(msgspec.Struct, frozen=True):
@@ -189,16 +192,22 @@ def is_in_month(day: str, created_at: str, month: str) -> bool:
 
 
 def deduplicate_by_payment(questions: list[Record[UnmatchedPayment]]) -> list[Record[UnmatchedPayment]]:
-    """Keep one question per payment, preferring one with an interrupted answer, then with a suggestion."""
-    best: dict[str, str] = {}
+    """Keep one question per payment, preferring one with an interrupted answer, then one with a suggestion.
+
+    A payment has several questions if its statement was imported for several events. Questions about only a
+    part of a payment are all kept.
+    """
+    question_id_by_payment: dict[str, str] = {}
     for question in sorted(
         questions, key=lambda record: (not record.value.decided, not record.value.suggestion)
     ):
-        value = question.value
-        covers_whole_payment = value.payment_key and not value.elsewhere and not value.reversal
-        best.setdefault(value.payment_key if covers_whole_payment else question.id, question.id)
-    kept = set(best.values())
-    return [question for question in questions if question.id in kept]
+        payment = question.value
+        covers_whole_payment = payment.payment_key and not payment.elsewhere and not payment.reversal
+        question_id_by_payment.setdefault(
+            payment.payment_key if covers_whole_payment else question.id, question.id
+        )
+    kept_ids = set(question_id_by_payment.values())
+    return [question for question in questions if question.id in kept_ids]
 
 
 class UnmatchedPaymentStore:
@@ -207,6 +216,7 @@ class UnmatchedPaymentStore:
     ) -> None:
         self._queries = queries
         self._open = RecordStore(documents, signer, entropy, _OPEN, UnmatchedPayment)
+        # Answers are raw JSON bytes, because releases up to 0.7.0 stored empty records.
         self._answered = RecordStore(documents, signer, entropy, _ANSWERED, bytes)
         self._dismissed = RecordStore(documents, signer, entropy, _DISMISSED, UnmatchedPayment)
         self._vault = vault
@@ -228,8 +238,8 @@ class UnmatchedPaymentStore:
         reopened = {
             record.value.payment_key: record for record in open_questions.values() if record.value.reversal
         }
-        dismissed = {answer.reversed_key for answer in answers.values() if answer.dismissed}
-        return QuestionIndex(open_questions, answers, legacy_events, reopened, dismissed)
+        dismissed_reversals = {answer.reversed_key for answer in answers.values() if answer.dismissed}
+        return QuestionIndex(open_questions, answers, legacy_events, reopened, dismissed_reversals)
 
     async def _complete_answers(self, records: Sequence[Record[bytes]]) -> dict[str, Answer]:
         """Fill in the empty answers of releases up to 0.7.0 with whether they recorded the payment."""
@@ -244,7 +254,7 @@ class UnmatchedPaymentStore:
         for record in records:
             event = record.document.event
             recorded = imported_reference(record.id.removeprefix(PREFIX)) in references[event]
-            answers[record.id] = Answer(frozenset({event}), legacy=True, recorded=recorded)
+            answers[record.id] = Answer(events=frozenset({event}), legacy=True, recorded=recorded)
             await self._answered.change(record, msgspec.json.encode(answers[record.id]))
         return answers
 
@@ -274,6 +284,9 @@ class UnmatchedPaymentStore:
         return record if record is not None and await self._is_visible(record.value) else None
 
     async def _is_visible(self, question: UnmatchedPayment) -> bool:
+        """Hide a reversed payment's question until the reversal is accepted, lest the money be assigned
+        twice.
+        """
         if not question.reversal:
             return True
         decided = await self._queries.decision(question.reversal)
@@ -295,8 +308,8 @@ class UnmatchedPaymentStore:
         people: Sequence[Registration],
         now_ms: int,
     ) -> None:
-        """Store a question. `people` are the registrations that it may be about."""
-        keys = await self._vault.keys([person.box.key_id for person in people]) if people else {}
+        """Store a question under the id `identity`. `people` are the registrations that it may be about."""
+        keys = await self._vault.keys([registration.box.key_id for registration in people]) if people else {}
         content = msgspec.json.encode(payer)
         for key_id, key in keys.items():
             content = encrypt_secret(content, key, self._entropy.token(NONCE_BYTES), event, identity)
@@ -366,7 +379,14 @@ class UnmatchedPaymentStore:
         reversed_key = question.value.payment_key if question.value.reversal else ""
         recorded = bool(question.value.decided or refund)
         content = msgspec.json.encode(
-            Answer(events, is_legacy(question.value), dismissed, reversed_key, recorded, refund)
+            Answer(
+                events=events,
+                legacy=is_legacy(question.value),
+                dismissed=dismissed,
+                reversed_key=reversed_key,
+                recorded=recorded,
+                refund=refund,
+            )
         )
         await self._answered.add(
             self._answered.new(organizer, question.id, content, now_ms, event=event, expires_ms=expires_ms)

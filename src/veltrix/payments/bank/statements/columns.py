@@ -1,4 +1,9 @@
-"""Detects the meaning of each column in a tabular bank statement, from its heading and its cells."""
+"""Detects the meaning of each column in a tabular bank statement, since every bank has its own layout.
+
+A heading is looked up in the multilingual word lists of `bank_words.toml`, and the cells then confirm or
+correct the result. For example, `Valuta` is a date in German but a currency in Italian, which cells such as
+"EUR" reveal. Without headings, `guess_columns` uses only the format of the cells.
+"""
 
 from __future__ import annotations
 
@@ -24,11 +29,11 @@ class StatementField(StrEnum):
     DEBIT = "debit"
     DIRECTION = "direction"
     CURRENCY = "currency"
-    TEXT = "text"
+    TEXT = "text"  # the payer's message
     PAYER = "payer"
-    ACCOUNT = "account"
-    BANK_ID = "bank_id"
-    STATUS = "status"
+    ACCOUNT = "account"  # the payer's account
+    BANK_ID = "bank_id"  # the bank's id for the transaction
+    STATUS = "status"  # whether the transaction is booked or still pending
     BALANCE = "balance"
 
 
@@ -93,8 +98,7 @@ def read_heading(text: str, default_currency: str) -> StatementColumn:
     words = text.replace("*", "").replace("_", " ").split()
     currencies = [_currency(word.strip("()[].:,"), default_currency) for word in words]
     label_words = [word for word, currency in zip(words, currencies, strict=True) if not currency]
-    # If a currency was removed, also remove the filler words left at the end ("Betrag in"), but keep one
-    # word.
+    # Removing a currency can leave filler words at the end ("Betrag in"). Drop them, but keep one word.
     while 1 < len(label_words) < len(words) and fold_name(label_words[-1]) in _FILLER_WORDS:
         label_words.pop()
     label = " ".join(label_words)
@@ -145,21 +149,23 @@ def detect_columns(
         cells = {row[index].strip() for row in rows if index < len(row)} - {""}
         column = read_heading(text, default_currency)
         columns.append(StatementColumn(_field_for_cells(column.field, text, cells), column.currency))
-    accounts = [index for index, column in enumerate(columns) if column.field is StatementField.ACCOUNT]
+    account_indexes = [
+        index for index, column in enumerate(columns) if column.field is StatementField.ACCOUNT
+    ]
     payer_accounts = [
-        index for index in accounts if index >= len(heading) or _normalize(heading[index]) != _IBAN
+        index for index in account_indexes if index >= len(heading) or _normalize(heading[index]) != _IBAN
     ]
     if payer_accounts:  # any other account column is the organizer's
-        for index in set(accounts) - set(payer_accounts):
+        for index in set(account_indexes) - set(payer_accounts):
             columns[index] = StatementColumn(None)
-    payers = [index for index, column in enumerate(columns) if column.field is StatementField.PAYER]
+    payer_indexes = [index for index, column in enumerate(columns) if column.field is StatementField.PAYER]
     specific_payers = [
         index
-        for index in payers
+        for index in payer_indexes
         if index >= len(heading) or _normalize(heading[index]) not in _GENERIC_NAME_HEADINGS
     ]
     if specific_payers:
-        for index in set(payers) - set(specific_payers):
+        for index in set(payer_indexes) - set(specific_payers):
             columns[index] = StatementColumn(None)
     return columns
 
@@ -174,13 +180,13 @@ def _field_for_cells(field: StatementField | None, heading: str, cells: set[str]
         StatementField.STATUS,
     ):
         return field
-    words = {fold_name(cell) or cell for cell in cells}
+    folded_cells = {fold_name(cell) or cell for cell in cells}
     # A single letter may be anything, such as a country, unless the heading says that it is a direction.
-    if words <= _CREDIT_WORDS | _DEBIT_WORDS and (
-        field or not heading.strip() or any(len(word) > 1 for word in words)
+    if folded_cells <= _CREDIT_WORDS | _DEBIT_WORDS and (
+        field or not heading.strip() or any(len(word) > 1 for word in folded_cells)
     ):
         return StatementField.DIRECTION
-    if words <= _BOOKED_WORDS | _NOT_ARRIVED_WORDS:
+    if folded_cells <= _BOOKED_WORDS | _NOT_ARRIVED_WORDS:
         return StatementField.STATUS
     if field in (
         StatementField.AMOUNT,
@@ -190,9 +196,11 @@ def _field_for_cells(field: StatementField | None, heading: str, cells: set[str]
         StatementField.BALANCE,
     ):
         amount_count = sum(read_amount(cell, "") is not None for cell in cells)
+        # Most cells must be amounts. A heading such as `Debit/Credit` may be above markers or amounts.
         if amount_count * 2 > len(cells):
             return StatementField.AMOUNT if field is StatementField.DIRECTION else field
         return StatementField.DIRECTION if field is StatementField.DIRECTION else None
+    # The keys of `MINOR_DIGITS` are the known currency codes.
     if all(cell.upper() in MINOR_DIGITS for cell in cells):
         return StatementField.CURRENCY
     return None if field is StatementField.CURRENCY else field
@@ -205,11 +213,13 @@ def read_amount(cell: str, default_currency: str) -> tuple[ParsedNumber, str] | 
     """
     number = parse_number(cell)
     currency = ""
+    # Every word beside the digits must be a currency or a direction, as in "12.50 EUR DR".
     for word in number.words if number else ():
         sign = parse_direction(word)
         currency = currency or currency_of(word, default_currency)
         if sign is None and not currency_of(word, default_currency):
             return None
+        # `readings` has a value per possible decimal separator: "1,234" is 1.234 or 1234.
         if number is not None and sign == -1:
             number = ParsedNumber(
                 {separator: -abs(value) for separator, value in number.readings.items()}, number.words

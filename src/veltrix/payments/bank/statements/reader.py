@@ -1,8 +1,10 @@
-"""Parses a bank statement: a table, CAMT, MT940, or a ZIP archive of these. Runs in a separate process,
-because the files are untrusted.
+"""Parses a bank statement: a table, CAMT (XML), MT940 (SWIFT text), or a ZIP archive of these.
 
-Every row becomes an incoming payment or an `IgnoredRow`. A payment's `key` is a hash of all that its row
-says, so it stays the same when the statement is exported again or saved by a spreadsheet program.
+The files are untrusted, so `read_bank_file` and `read_bank_file_columns` run in a separate process. Their
+input is one line of JSON parameters followed by the file, and their output is JSON.
+
+Every row becomes an incoming payment or an `IgnoredRow`. A payment's `key` is a hash of its normalized
+content, by which a later import recognizes it, even if the statement was exported again.
 """
 
 from __future__ import annotations
@@ -50,7 +52,9 @@ _SAMPLES_PER_COLUMN: Final = 3
 _SAMPLE_CHARS: Final = 80
 _ZIP_SIGNATURES: Final = (b"PK\x03\x04", b"PK\x05\x06")  # the second signature is an empty archive's
 _XML_START: Final = re.compile(rb"(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)?[\0\s]*<")
+"""Matches `<` after an optional byte order mark and white space, in UTF-8 or UTF-16."""
 _WORKBOOK_MEMBERS: Final = frozenset({"[Content_Types].xml", "content.xml"})
+"""XLSX and ODS workbooks are ZIP archives too. These members tell them from an archive of statements."""
 
 
 class StatementParseParams(msgspec.Struct):
@@ -136,14 +140,14 @@ def read_bank_file_columns(source: BinaryIO, output: BinaryIO, folder: str) -> N
 
 def _parse(raw: bytes, params: StatementParseParams) -> ParsedStatement:
     payments, ignored = dict[str, StatementPayment](), list[IgnoredRow]()
-    references = _ReferenceFinder(params.events)
+    reference_finder = _ReferenceFinder(params.events)
     for file_number, file in enumerate(_files(raw)):
         content_counts: Counter[str] = Counter()
         for row in _rows(file, params):
             if isinstance(row, IgnoredRow):
                 ignored.append(IgnoredRow(row.row, row.reason, row.text[:_SHOWN_CHARS], row.day))
                 continue
-            payment = _payment(row, references.find(row), params, content_counts)
+            payment = _payment(row, reference_finder.find(row), params, content_counts)
             if not payment.amount_minor:
                 ignored.append(IgnoredRow(row.row, IgnoreReason.NO_PAYMENT, payment.text))
                 continue
@@ -209,7 +213,10 @@ def _files(raw: bytes) -> Iterator[bytes]:
 
 
 def _estimate_rows(raw: bytes) -> int:
-    """Estimate the number of transactions without parsing: CAMT or MT940 entries, or else lines."""
+    """Estimate the number of transactions without parsing.
+
+    In CAMT each has an opening and a closing `Ntry` tag, in MT940 a `:61:` field, and in a table a line.
+    """
     return raw.count(b"Ntry>") // 2 if _XML_START.match(raw) else raw.count(b"\n:61:") or raw.count(b"\n")
 
 
@@ -244,19 +251,25 @@ def _payment(
     params: StatementParseParams,
     content_counts: Counter[str],
 ) -> StatementPayment:
-    """Build a payment with its key. `content_counts` counts the file's earlier payments by content."""
+    """Build a payment with its key.
+
+    `content_counts` counts the file's earlier payments by content. The count is part of the key, so two
+    identical rows in one file are two payments, whereas the same row in two files is one.
+    """
     currency = transaction.currency or next((params.events[event] for event in references), params.currency)
     digits = MINOR_DIGITS.get(currency, 2)
     amount_minor = round(transaction.amount.scaleb(digits))
     if amount_minor > limits.PRICE_MAX_MINOR:
         maximum = f"{Decimal(limits.PRICE_MAX_MINOR).scaleb(-digits)} {currency}"
         raise UnreadableFile(ReaderFault("/amount", "too_large", {"most": maximum}))
-    origin = [transaction.payer, transaction.account, transaction.bank_id]
+    identifying_cells = [transaction.payer, transaction.account, transaction.bank_id]
     # Unrecognized columns often have notes, which change. But they may be all that tells two payers apart.
-    texts = [transaction.text, *origin, "" if any(origin) else transaction.unrecognized]
-    tickets = sorted({(event_key(event), number) for event in references for number in references[event]})
+    texts = [transaction.text, *identifying_cells, "" if any(identifying_cells) else transaction.unrecognized]
+    referenced_tickets = sorted(
+        {(event_key(event), number) for event in references for number in references[event]}
+    )
     plain_texts = [_alphanumeric(fold_with_umlauts(text)) for text in texts]
-    content = repr((transaction.day, amount_minor, currency, plain_texts, tickets))
+    content = repr((transaction.day, amount_minor, currency, plain_texts, referenced_tickets))
     content_counts[content] += 1
     is_own_account = transaction.is_own_account or matches_own_account(transaction.account, params.own_ibans)
     return StatementPayment(

@@ -1,5 +1,11 @@
-"""Parses the incoming payments in a tabular bank statement: CSV as banks and spreadsheet programs save it, or
-a workbook."""
+"""Parses the incoming payments in a tabular bank statement (CSV or a workbook).
+
+`detect_table` finds the heading, which may follow lines about the account, and the meaning of each column.
+`read_table` then turns each row into an incoming `BankTransaction`, or an `IgnoredRow` with a reason.
+
+Banks mark outgoing money in one of three ways: a negative amount, separate credit and debit columns, or a
+direction column with a marker such as "D".
+"""
 
 from __future__ import annotations
 
@@ -35,6 +41,7 @@ _AMOUNT_FIELDS: Final = (
     StatementField.BALANCE,
 )
 _STATUS_FIELDS: Final = (StatementField.DAY, StatementField.STATUS)
+"""The columns that can say that a payment is pending. Such a word may stand in place of the date."""
 
 
 class _Amount(NamedTuple):
@@ -69,8 +76,7 @@ def detect_table(rows: list[list[str]], currency: str, chosen: Mapping[str, str]
     else:
         # No heading was recognized. Skip the first non-empty row if it looks like a heading.
         start = next((index for index, row in enumerate(rows, 1) if row and _may_be_heading(row)), 0)
-        # `start` is now the index after the first possible heading. Reset it if any content precedes that
-        # row.
+        # `start` is the index after that row. A row with content above it is not a heading.
         start = start if not any(rows[: max(start - 1, 0)]) else 0
         table = StatementTable(rows, start, bank_columns.guess_columns([row for row in rows[start:] if row]))
     if chosen:
@@ -118,6 +124,7 @@ class _RowParser:
             field: [index for index, column in enumerate(table.columns) if column.field is field]
             for field in StatementField
         }
+        # A table needs a column for incoming amounts and, unless it is empty, an amount in some row.
         self._amount_columns = amount_columns = _incoming_amount_columns(indexes, rows)
         if not amount_columns or (
             rows
@@ -133,6 +140,7 @@ class _RowParser:
         row_currencies = {
             _first_nonblank(row, indexes[StatementField.CURRENCY]).upper() for row in rows
         } & MINOR_DIGITS.keys()
+        # The currency's number of decimals helps to tell whether "1,234" has a decimal separator.
         default_currency = (
             row_currencies.pop() if len(row_currencies) == 1 else self._heading_currency or currency
         )
@@ -221,7 +229,10 @@ def _may_be_heading(row: Row) -> bool:
 
 
 def _incoming_amount_columns(indexes: Mapping[StatementField, list[int]], rows: Sequence[Row]) -> list[int]:
-    """Return the columns with incoming amounts, preferring a credit column to a signed one."""
+    """Return the columns with incoming amounts, preferring credit columns to a signed amount column.
+
+    An empty credit column loses against an amount column, unless a debit column confirms the layout.
+    """
     credit = indexes[StatementField.CREDIT]
     if credit and (
         not indexes[StatementField.AMOUNT]
@@ -251,6 +262,7 @@ def _decimal_separator(rows: Iterable[Row], amount_columns: list[int], currency:
 def _parse_amount(cell: str, separator: str, default_currency: str) -> _Amount | None:
     """Parse a cell as a signed amount with its currency, or return None if it is not an amount."""
     if isinstance(cell, NumberCell):
+        # A workbook's numeric cell does not depend on the decimal separator.
         return _Amount(Decimal(cell), currency="")
     amount = bank_columns.read_amount(cell, default_currency)
     if amount is None:
@@ -326,8 +338,10 @@ def _is_legacy_balance_heading(heading: str) -> bool:
 
 
 def _old_keys(row: Row, key_columns: list[int], seen: Counter[str]) -> Iterator[str]:
-    """Yield the row's keys from releases before 0.2, which hashed all cells except the balance: one for
-    the row as it is, and one for its earlier pending form.
+    """Yield the keys under which releases before 0.2 may have imported the row.
+
+    They hashed all cells except the balance, so a row had another key while its status was still pending.
+    `seen` numbers identical rows.
     """
     cells = [row[index].strip() for index in key_columns if index < len(row)]
     pending = [_PENDING_BY_BOOKED_STATUS.get(cell, cell) for cell in cells]
