@@ -1,8 +1,11 @@
-"""Builds the payment section of an attendee's page: amounts, payment instructions, refunds and refund
-previews.
+"""Builds the payment section of an attendee's page: amounts, payment instructions and refunds.
 
-The input is a `Statement` (`domain/statement.py`), which sums up an order's charges, payments and refunds. A
-previous holder is a person who had the tickets before they were transferred. Refunds go to whoever paid.
+The input is a `Statement`, which sums up an order's charges, payments and refunds in minor units (cents). For
+example, Ada pays €50 online and cancels with a €10 fee. Her page shows the payment, the fee, and how the €40
+will be refunded.
+
+Refunds go to whoever paid. If Ada transfers her ticket to Ben and he cancels, the €40 still go to Ada, the
+previous holder. Ben's page says so, without the amount.
 """
 
 from __future__ import annotations
@@ -87,6 +90,7 @@ def payment_view(
 
     `awaits_decision` means that the event is cancelled and the organizer has yet to decide about a refund.
     """
+    # `own_minor` is all that the reader has ever paid, including money that was refunded.
     if not statement.total_minor and not statement.payments and not statement.own_minor:
         return None
 
@@ -99,14 +103,14 @@ def payment_view(
         key = "refund_will_mail" if statement.undecided_minor else "refund_undecided"
         notes.append(texts(fmt.language, "pages")[key])
     return PaymentView(
-        formatted(statement.total_minor),
-        paid_phrases(statement, fmt, is_cancelled=is_cancelled),
-        formatted(statement.due_minor),
-        formatted(refunds.total()),
-        formatted(statement.undecided_minor),
-        notes,
-        len(notes) == 1 and "transfer" in refunds,
-        list(_sent_refunds(statement, zone, fmt)),
+        total=formatted(statement.total_minor),
+        summary=paid_phrases(statement, fmt, is_cancelled=is_cancelled),
+        due=formatted(statement.due_minor),
+        refund=formatted(refunds.total()),
+        undecided=formatted(statement.undecided_minor),
+        notes=notes,
+        only_by_transfer=len(notes) == 1 and "transfer" in refunds,
+        sent=list(_sent_refunds(statement, zone, fmt)),
     )
 
 
@@ -144,24 +148,23 @@ def with_transfer_code(view: BankTransferView, due_minor: int, currency: str) ->
 
 
 class CancellationPreview(NamedTuple):
-    """The additional refunds (by method) and fees that cancelling some tickets would cause.
-
-    - `is_undecided`: the organizer decides about the refund.
-    - `refunds_previous_holder`: a previous holder may be refunded.
-    - `has_paid`: the current holder has made a payment.
-    - `owed_minor`: the refund that is already owed.
-    - `lost_discount_minor`: the discount that the other tickets lose.
-    - `offset_minor`: the amount withheld because of a chargeback.
-    """
+    """What would change if some tickets were cancelled now."""
 
     refunds: Counter[str]
+    """The additional refunds to the current holder, in minor units by payment method."""
     fee_minor: int
+    """The additional cancellation fee."""
     is_undecided: bool
+    """Whether the organizer would decide about the refund."""
     refunds_previous_holder: bool
     has_paid: bool
+    """Whether the current holder has made a payment."""
     owed_minor: int
+    """The refund that is owed even without this cancellation."""
     lost_discount_minor: int
+    """The quantity discount that the remaining tickets would lose."""
     offset_minor: int
+    """The amount withheld from the refund, because the payer's bank has already taken it back."""
 
     @property
     def refunds_anything(self) -> bool:
@@ -175,23 +178,33 @@ def preview_cancellation(
     now_ms: int,
     chargebacks: Mapping[str, int],
 ) -> CancellationPreview:
-    cancelled = if_cancelled(event, registration, ticket_numbers, now_ms)
-    before, after = holder_statement([(event, registration)]), holder_statement([(event, cancelled)])
+    """Simulate the cancellation, and compare the holder's statements before and after it.
+
+    `chargebacks` has the amounts that banks took back, by payment id.
+    """
+    cancelled_registration = if_cancelled(event, registration, ticket_numbers, now_ms)
+    before, after = (
+        holder_statement([(event, registration)]),
+        holder_statement([(event, cancelled_registration)]),
+    )
+    # `statement_of` covers everybody's money, so the difference is what previous holders may get back.
     others_before_minor = statement_of(event, registration).refundable_minor - before.refundable_minor
-    owed = _refunds_by_method(before)
+    already_owed = _refunds_by_method(before)
     offset_minor = sum(min(line.owed_minor, chargebacks.get(line.payment.id, 0)) for line in after.payments)
     return CancellationPreview(
-        _refunds_by_method(after) - owed - Counter(online=offset_minor),
-        after.fee_minor - before.fee_minor,
-        after.undecided_minor > before.undecided_minor,
-        statement_of(event, cancelled).refundable_minor - after.refundable_minor > others_before_minor,
-        before.own_minor > 0,
-        owed.total(),
-        sum(
+        refunds=_refunds_by_method(after) - already_owed - Counter(online=offset_minor),
+        fee_minor=after.fee_minor - before.fee_minor,
+        is_undecided=after.undecided_minor > before.undecided_minor,
+        refunds_previous_holder=statement_of(event, cancelled_registration).refundable_minor
+        - after.refundable_minor
+        > others_before_minor,
+        has_paid=before.own_minor > 0,
+        owed_minor=already_owed.total(),
+        lost_discount_minor=sum(
             max(0, new.price_minor - old.price_minor)
-            for old, new in zip(registration.seats, cancelled.seats, strict=True)
+            for old, new in zip(registration.seats, cancelled_registration.seats, strict=True)
         ),
-        offset_minor,
+        offset_minor=offset_minor,
     )
 
 
@@ -241,6 +254,9 @@ def paid_phrases(statement: Statement, fmt: Formatter, *, is_cancelled: bool = F
     is_one_method = len(sources) == 1 and not statement.others_minor
     method = _METHODS.get(sources.pop(), _OTHER_METHOD) if is_one_method else _OTHER_METHOD
     dated_refunds_minor = sum(refund.amount_minor for refund in statement.sent_refunds if refund.at_ms)
+    # `withdrawn_minor` is all that banks took back in chargebacks, including open disputes, while
+    # `charged_back_minor` is only the part that is already booked. The rest must not be shown as a retained
+    # fee.
     clawed_back_minor = max(statement.charged_back_minor, min(statement.withdrawn_minor, statement.own_minor))
     retained_minor = max(0, statement.fee_minor - (clawed_back_minor - statement.charged_back_minor))
     amounts = {
@@ -289,7 +305,10 @@ def _refund_notes(refunds: Mapping[str, int], currency: str, fmt: Formatter) -> 
 
 
 def _sent_refunds(statement: Statement, zone: str, fmt: Formatter) -> Iterator[str]:
-    """Yield one sentence per day and refund method, skipping undated refunds (before rules version 7)."""
+    """Yield one sentence per day and refund method.
+
+    Refunds from older releases have no date, and are skipped.
+    """
     amounts = Counter[tuple[str, str]]()
     for refund in sorted(statement.sent_refunds, key=lambda refund: refund.at_ms):
         if refund.at_ms:

@@ -1,7 +1,7 @@
-"""Builds the view model of the page behind a registration's link: status, tickets, add-ons, payment and
-refunds.
+"""Builds the view model of the page behind a registration's secret link, and of its wallet passes.
 
-Ticket pages and wallet passes use the same view.
+If Ada registers herself and Ben, she is the contact, and her link shows both tickets and the payment. Ben's
+link shows only his ticket (`only_ticket`). `registration.seats` holds both tickets and add-ons.
 """
 
 from __future__ import annotations
@@ -281,8 +281,8 @@ class RegistrationViewBuilder:
             deadline_ms < spec.ends_ms(),
             self._fmt.deadline(deadline_ms, spec.time_zone),
         )
-        loaded = {name: value for name, value in vars(self).items() if name[0] != "_"}
-        return deadline, loaded | {"summed_occurrences": None}
+        public_attributes = {name: value for name, value in vars(self).items() if name[0] != "_"}
+        return deadline, public_attributes | {"summed_occurrences": None}
 
     def lead(self) -> str:
         """Return the sentence below the heading, which is the only text with the order's waitlist
@@ -314,7 +314,7 @@ class RegistrationViewBuilder:
         if only_ticket is not None and status in ACTIVE and not tickets[0].active:
             status, status_text, lead = RegistrationStatus.CANCELLED, self._text["status_returned"], ""
         person = self.reader
-        active = self._can_change and status in ACTIVE
+        is_changeable = self._can_change and status in ACTIVE
         payment = None if only_ticket is not None else self._payment_view()
         return RegistrationPageView(
             status=status.value,
@@ -325,21 +325,23 @@ class RegistrationViewBuilder:
             seats=tickets,
             payment=payment,
             refunds_others=only_ticket is None and refunds_previous_holder(self._event, registration),
-            pay_by=self._payment_deadline() if active else "",
-            paid_otherwise=self._paid_otherwise() if active else "",
-            is_pending=active and self._is_pending(payment),
-            may_confirm=active and only_ticket is None and self._may_confirm(),
-            may_change=active and person is not None and not self._is_locked,
-            may_cancel=active and only_ticket is None and self._may_cancel(registration.active_tickets()),
+            pay_by=self._payment_deadline() if is_changeable else "",
+            paid_otherwise=self._paid_otherwise() if is_changeable else "",
+            is_pending=is_changeable and self._is_pending(payment),
+            may_confirm=is_changeable and only_ticket is None and self._may_confirm(),
+            may_change=is_changeable and person is not None and not self._is_locked,
+            may_cancel=is_changeable
+            and only_ticket is None
+            and self._may_cancel(registration.active_tickets()),
             permissions=list(self._permissions()),
-            missing_files=self._missing_files() if active else [],
-            missing_answers=self._missing_answers() if active else [],
-            terms=self._cancellation_policy() if active else "",
+            missing_files=self._missing_files() if is_changeable else [],
+            missing_answers=self._missing_answers() if is_changeable else [],
+            terms=self._cancellation_policy() if is_changeable else "",
             back=self._refund_preview(registration.active_tickets()),
             practice=registration.is_test_mode,
             waiting=list(self._waitlist_hints()) if status is RegistrationStatus.WAITLISTED else [],
-            visit=self._visit_deadline_text() if active and only_ticket is None else "",
-            is_approved=active
+            visit=self._visit_deadline_text() if is_changeable and only_ticket is None else "",
+            is_approved=is_changeable
             and registration.approved is True
             and status is not RegistrationStatus.CONFIRMED,
             invitation=self._invitation_link(),
@@ -351,12 +353,12 @@ class RegistrationViewBuilder:
         """Return the "order again" label if the hold expired or was released before the event's end, else
         "".
         """
-        order, event = self._registration, self._event
+        registration, event = self._registration, self._event
         is_over = event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
-        is_lost = order.status is RegistrationStatus.EXPIRED or self._is_released_as_suspicious()
+        is_lost = registration.status is RegistrationStatus.EXPIRED or self._is_released_as_suspicious()
         if not is_lost or is_over or self._now_ms >= event.spec.ends_ms():
             return ""
-        return self._text["apply_again" if order.approved else "order_again"]
+        return self._text["apply_again" if registration.approved else "order_again"]
 
     def _invitation_link(self) -> str:
         """Return an expired order's invitation link, but only to the invited person."""
@@ -593,11 +595,11 @@ class RegistrationViewBuilder:
         if any(ticket.is_transferred and len(self._registration.group_of(ticket)) > 1 for ticket in tickets):
             return False
         confirmed = self._registration.status is RegistrationStatus.CONFIRMED
-        has_firm_ticket = any(ticket.has_place and ticket.held_until_ms is None for ticket in tickets)
-        if confirmed and has_firm_ticket and has_begun_slot(self._event.spec, tickets, self._now_ms):
+        has_secured_ticket = any(ticket.has_place and ticket.held_until_ms is None for ticket in tickets)
+        if confirmed and has_secured_ticket and has_begun_slot(self._event.spec, tickets, self._now_ms):
             return False
         return may_return(self._event.spec, self._registration, self._now_ms) or not (
-            confirmed and has_firm_ticket
+            confirmed and has_secured_ticket
         )
 
     def _ticket_view(self, index: int, ticket: Ticket) -> TicketView:
@@ -615,15 +617,15 @@ class RegistrationViewBuilder:
                 type_order.index(addon.category) if addon.category in type_order else len(type_order)
             )
         )
-        active = self._can_change and ticket.active and not self._is_locked
-        hidden = self._only_ticket is None and ticket.is_transferred
-        is_usable = active or (ticket.active and not self._is_locked and self._has_late_slots())
-        is_valid = is_usable and registration.status is RegistrationStatus.CONFIRMED and not hidden
+        is_changeable = self._can_change and ticket.active and not self._is_locked
+        is_code_hidden = self._only_ticket is None and ticket.is_transferred
+        is_usable = is_changeable or (ticket.active and not self._is_locked and self._has_late_slots())
+        is_valid = is_usable and registration.status is RegistrationStatus.CONFIRMED and not is_code_hidden
         name, email, code, qr, seat_text = self.ticket_identity(
             index, ticket, is_valid=is_valid and ticket.admits
         )
         group = registration.group_of(ticket)
-        is_returned_alone = (
+        is_cancellable_alone = (
             len(group) == 1
             if self._only_ticket
             else not ticket.part_of and len(registration.tickets()) > len(group)
@@ -631,33 +633,33 @@ class RegistrationViewBuilder:
         transferred = ticket.passed_on is not UNSET
         ticket_and_addons = registration.returned_with(ticket)
         return TicketView(
-            ticket.number,
-            registration.place_of(ticket.number),
-            self._title(ticket),
-            "" if registration.visit or ticket.part_of else self._price(ticket),
-            ticket.active,
-            "" if ticket.active else self._text["seat_passed_on" if transferred else "seat_cancelled"],
-            name,
-            email,
-            ticket.is_checked_in(event.spec.current_day(self._now_ms)),
-            code,
-            qr,
-            active and is_returned_alone and self._may_cancel(ticket_and_addons),
-            None if ticket.part_of else self._refund_preview(ticket_and_addons),
-            active
+            number=ticket.number,
+            place=registration.place_of(ticket.number),
+            title=self._title(ticket),
+            price="" if registration.visit or ticket.part_of else self._price(ticket),
+            active=ticket.active,
+            state="" if ticket.active else self._text["seat_passed_on" if transferred else "seat_cancelled"],
+            attendee=name,
+            email=email,
+            checked_in=ticket.is_checked_in(event.spec.current_day(self._now_ms)),
+            ticket=code,
+            qr=qr,
+            may_cancel=is_changeable and is_cancellable_alone and self._may_cancel(ticket_and_addons),
+            back=None if ticket.part_of else self._refund_preview(ticket_and_addons),
+            may_pass_on=is_changeable
             and ticket.admits
             and ticket.checked_in_ms is None
             and may_transfer(event.spec, registration, ticket.number),
-            [self._addon_view(addon, ticket) for addon in sorted_by_slot(event.spec, addons)]
+            addons=[self._addon_view(addon, ticket) for addon in sorted_by_slot(event.spec, addons)]
             if ticket.active
             else [],
-            self._available_addons(group[0], addons)
-            if active and ticket.admits and self._only_ticket is None
+            more=self._available_addons(group[0], addons)
+            if is_changeable and ticket.admits and self._only_ticket is None
             else [],
-            self._claim_link(index, ticket) if active and self._only_ticket is None else "",
-            seat_text,
-            len(group),
-            bool(ticket.donation),
+            claim=self._claim_link(index, ticket) if is_changeable and self._only_ticket is None else "",
+            spot=seat_text,
+            group_size=len(group),
+            is_donation=bool(ticket.donation),
         )
 
     def _claim_link(self, index: int, ticket: Ticket) -> str:
@@ -695,34 +697,38 @@ class RegistrationViewBuilder:
             return str(self._text["paid_elsewhere"])
         return self._fmt.price(ticket.price_minor, ticket.currency)
 
-    def _addon_view(self, item: Ticket, ticket: Ticket) -> AddOnView:
-        assert item.addon is not UNSET
-        text, status, state = self._text, item.addon.status, ""
-        price = self._price(item)
-        waits = item.active and status is AddOnStatus.WAITING
+    def _addon_view(self, addon_ticket: Ticket, ticket: Ticket) -> AddOnView:
+        assert addon_ticket.addon is not UNSET
+        text, status, state = self._text, addon_ticket.addon.status, ""
+        price = self._price(addon_ticket)
+        waits = addon_ticket.active and status is AddOnStatus.WAITING
         if waits:
             state = text["addon_waiting"]
-            if item.number in self.addons_ahead:
-                state = text["addon_in_line"].format(place=self.addons_ahead[item.number] + 1)
-            price = text["addon_price_later"].format(price=price) if item.price_minor else ""
-        elif item.active and status is AddOnStatus.HELD:
-            until_ms = max(item.held_until_ms or 0, self._registration.hold_deadline_ms or 0)
+            if addon_ticket.number in self.addons_ahead:
+                state = text["addon_in_line"].format(place=self.addons_ahead[addon_ticket.number] + 1)
+            price = text["addon_price_later"].format(price=price) if addon_ticket.price_minor else ""
+        elif addon_ticket.active and status is AddOnStatus.HELD:
+            until_ms = max(addon_ticket.held_until_ms or 0, self._registration.hold_deadline_ms or 0)
             deadline = self._fmt.deadline(until_ms, self._event.spec.time_zone, "by")
             state = text["addon_held"].format(deadline=deadline)
-        elif not item.active:
+        elif not addon_ticket.active:
             reasons = {AddOnStatus.FULL: "addon_full", AddOnStatus.EXPIRED: "addon_unpaid"}
             state = text[reasons.get(status, "seat_cancelled")]
-        may_cancel = self._can_change and item.active and (bool(item.slot) or ticket.checked_in_ms is None)
+        may_cancel = (
+            self._can_change
+            and addon_ticket.active
+            and (bool(addon_ticket.slot) or ticket.checked_in_ms is None)
+        )
         return AddOnView(
-            item.number,
-            self._title(item),
-            price if item.active else "",
-            item.active,
-            state,
-            waits,
-            may_cancel and self._may_cancel([item]),
-            None if waits else self._refund_preview([item]),
-            bool(item.slot),
+            number=addon_ticket.number,
+            title=self._title(addon_ticket),
+            price=price if addon_ticket.active else "",
+            active=addon_ticket.active,
+            state=state,
+            waits=waits,
+            may_cancel=may_cancel and self._may_cancel([addon_ticket]),
+            back=None if waits else self._refund_preview([addon_ticket]),
+            is_timed=bool(addon_ticket.slot),
         )
 
     def _available_addons(self, ticket: Ticket, addons: Sequence[Ticket]) -> list[TicketTypeView]:
@@ -775,10 +781,10 @@ class RegistrationViewBuilder:
             )
         is_over = self._now_ms >= spec.ends_ms() or self._event.status is EventStatus.ENDED
         starts = [occurrence.event.spec.starts_local for occurrence in self.summed_occurrences]
-        to_payer = "back_rest_to_payer" if statement.own_minor else "back_to_payer"
+        payer_note_key = "back_rest_to_payer" if statement.own_minor else "back_to_payer"
         return view._replace(
             transfer=transfer,
-            to_payer=self._text[to_payer]
+            to_payer=self._text[payer_note_key]
             if any(line.by_previous_holder for line in retained_payments)
             else "",
             at_door=payment.method is PaymentMethod.AT_DOOR and not is_over,

@@ -1,7 +1,8 @@
 """Builds the view model for choosing time slots, in the checkout and on the order page.
 
-A slot is a bookable time within an event: either a ticket's entry time, or the time of an add-on such as a
-workshop. A row is the sequence of slots of one programme item; `row.once` limits a ticket to one of them.
+A slot is a bookable time within an event: a ticket's entry time, or the time of an add-on such as a tour. All
+slots of one programme item form a row, for example tours at 10:00, 11:00 and 12:00. `row.categories` holds
+the keys of the ticket types or add-ons that book the row's slots.
 """
 
 from __future__ import annotations
@@ -22,15 +23,17 @@ from veltrix.texts import texts
 
 
 class SlotOption(NamedTuple):
-    """A selectable slot. `name` is its title, which the notes of overlapping options mention."""
+    """A slot that the form lists."""
 
     value: str
     label: str
     name: str
+    """The slot's title, which the notes of overlapping options mention."""
     note: str
     price: str
     is_chosen: bool
     is_offered: bool
+    """Whether the option can be selected."""
     slot: Slot
 
 
@@ -90,26 +93,27 @@ class SlotPicker:
         row_groups = []
         by_time = defaultdict[tuple[int, int], list[SlotOption]](list)
         for slots in self._rows(price_by_type):
-            first = slots[0]
-            row = first.row
+            first_slot = slots[0]
+            row = first_slot.row
+            # `row.once` limits a ticket to one of the row's slots, and `row.count` is their number.
             is_already_booked = (row.once or row.count == 1) and any(
                 other.row.key == row.key for other in booked
             )
-            if is_already_booked or not is_on_days_of(self._spec, type_key, first):
+            if is_already_booked or not is_on_days_of(self._spec, type_key, first_slot):
                 continue
             options = [self._option(slot, chosen, booked, price_by_type[row.categories[0]]) for slot in slots]
             if row.count > 1:
                 row_groups.append(self._row_group(field_prefix + row.key, options))
             else:
-                note = _joined(slot_place(first, self._fmt.language), options[0].note)
-                by_time[first.starts_ms, first.ends_ms].append(
+                note = _joined(slot_place(first_slot, self._fmt.language), options[0].note)
+                by_time[first_slot.starts_ms, first_slot.ends_ms].append(
                     options[0]._replace(label=options[0].name, note=note)
                 )
         single_slot_groups = [
             SlotGroup(
-                field_prefix + options[0].slot.row.key,
-                slot_time(self._spec, options[0].slot, self._fmt),
-                "",
+                field=field_prefix + options[0].slot.row.key,
+                title=slot_time(self._spec, options[0].slot, self._fmt),
+                detail="",
                 is_row=False,
                 is_single=len(options) > 1,
                 options=options,
@@ -135,18 +139,29 @@ class SlotPicker:
 
     def _row_group(self, field: str, options: list[SlotOption]) -> SlotGroup:
         spec = self._spec
-        first = options[0].slot
+        first_slot = options[0].slot
         detail = _joined(
-            self._day_and_place(first),
-            self._format_duration(first.row.minutes) if spec.is_addon_row(first.row) else "",
+            self._day_and_place(first_slot),
+            self._format_duration(first_slot.row.minutes) if spec.is_addon_row(first_slot.row) else "",
             options[0].price,
             "" if any(self._view.free_in(option.slot) for option in options) else self._text["full"],
         )
-        title = self._text["entry_time"] if first.title == spec.title else options[0].name
-        return SlotGroup(field, title, detail, is_row=True, is_single=first.row.once, options=options)
+        title = self._text["entry_time"] if first_slot.title == spec.title else options[0].name
+        return SlotGroup(
+            field=field,
+            title=title,
+            detail=detail,
+            is_row=True,
+            is_single=first_slot.row.once,
+            options=options,
+        )
 
     def _is_scarce(self, slot: Slot, free: int) -> bool:
-        """Return whether to show how few seats are left. An empty slot that fits any order is not scarce."""
+        """Return whether to show how few seats are left.
+
+        A slot with 4 of 4 seats free is merely small. It counts as scarce only if an order may have more than
+        4 tickets.
+        """
         return free <= limits.FEW_TICKETS_LEFT and free < max(
             slot.capacity, self._spec.seats_per_registration
         )
@@ -162,30 +177,31 @@ class SlotPicker:
     ) -> SlotOption:
         text = self._text
         language = self._fmt.language
-        free = self._view.free_in(slot)
+        free_seats = self._view.free_in(slot)
         note = ""
-        if other := clashing_slot(slot, booked):
+        if clashing := clashing_slot(slot, booked):
             note = (
                 text["busy"]
                 if slot.row.count > 1
-                else text["overlaps"].format(other=other.title.best(language))
+                else text["overlaps"].format(other=clashing.title.best(language))
             )
-        elif not free:
+        elif not free_seats:
             note = text["waitlist" if self._may_wait else "full"]
-        elif slot.capacity > 1 and self._is_scarce(slot, free):
-            note = text["left"].format(count=free)
-        is_offered = other is None and (free > 0 or self._may_wait)
-        value = slot.key if free else slot.key + WAITLIST_SUFFIX
+        elif slot.capacity > 1 and self._is_scarce(slot, free_seats):
+            note = text["left"].format(count=free_seats)
+        is_offered = clashing is None and (free_seats > 0 or self._may_wait)
+        # The suffix tells the server that the visitor knowingly chose a full slot.
+        value = slot.key if free_seats else slot.key + WAITLIST_SUFFIX
         label = self._time(slot.starts_ms)
         return SlotOption(
-            value,
-            label,
-            slot.title.best(language),
-            note,
-            price,
-            is_offered and slot.key in chosen,
-            is_offered,
-            slot,
+            value=value,
+            label=label,
+            name=slot.title.best(language),
+            note=note,
+            price=price,
+            is_chosen=is_offered and slot.key in chosen,
+            is_offered=is_offered,
+            slot=slot,
         )
 
 

@@ -1,8 +1,9 @@
 """Computes the price and availability of an event's ticket types and add-ons for the public pages.
 
-Ticket types are stored as `categories`, and take their seats from pools (shared capacities). `admits` is the
-number of people per ticket; 0 marks a donation. A ticket type can follow another type (`after`), as a regular
-price follows an early-bird price. Such a price step goes on sale once its predecessor is sold out or over.
+A ticket type (in `spec.categories`) takes a seat from each of its pools, which are shared capacities. For
+example, "Regular" uses the pool "hall" of 500 seats, and "Early bird" uses both "hall" and its own pool of
+50. If "Regular" comes `after` "Early bird", the two are price steps: "Regular" goes on sale once the 50 are
+sold or the early sale ends.
 """
 
 from __future__ import annotations
@@ -37,19 +38,20 @@ from veltrix.texts import texts
 
 
 class TicketTypeAvailability(StrEnum):
-    """The availability of a ticket type now.
-
-    `FREE`: seats are available. `LATER`, `OVER`: outside its sales window. `NEXT`: it is sold once its
-    predecessor is sold out or over. `LOCKED`: it needs an access code.
-    """
+    """The current availability of a ticket type."""
 
     FREE = "free"
+    """Seats are available. This says nothing about the price."""
     WAITLIST = "waitlist"
     FULL = "full"
     LATER = "later"
+    """The sale has not begun."""
     OVER = "over"
+    """The sale has ended."""
     NEXT = "next"
+    """An earlier price step is still sold."""
     LOCKED = "locked"
+    """An access code is needed."""
 
 
 ON_SALE: Final = (TicketTypeAvailability.FREE, TicketTypeAvailability.WAITLIST)
@@ -63,17 +65,7 @@ class PriceChoice(NamedTuple):
 
 
 class TicketTypeView(NamedTuple):
-    """A ticket type or add-on in one language.
-
-    - `price_minor`, `full_minor`: the price with and without the entered access code.
-    - `before`: the full price as text, if the two differ.
-    - `free`: the seats left in its scarcest pool.
-    - `note`, `period`: texts about the availability and the end of the sale.
-    - `has_successor`: another ticket type follows this one.
-    - `choice`: set if buyers choose the price.
-    - `steps`: this and later price steps on sale, each with the pools whose selling out ends the step.
-    - `is_code_applied`: the access code applies to it.
-    """
+    """A ticket type or add-on in one language."""
 
     key: str
     title: str
@@ -81,23 +73,34 @@ class TicketTypeView(NamedTuple):
     price: str
     price_minor: int
     full_minor: int
+    """The price without the discount of the visitor's access code."""
     before: str
+    """`full_minor` as text; empty without a discount."""
     taxed: bool
     currency: str
     pools: tuple[str, ...]
     free: int
+    """The seats left in the scarcest pool."""
     offer: TicketTypeAvailability
     note: str
+    """A text about the availability."""
     period: str
+    """A text about the end of the sale."""
     has_successor: bool
+    """Whether a later price step follows."""
     locked: bool
     addon_to: tuple[str, ...] | None
+    """For an add-on, the ticket types that it fits (empty for all). None for a ticket."""
     group: str | None
+    """The name of a set of add-ons of which an attendee can have only one."""
     choice: PriceChoice | None
+    """Set if buyers choose the price."""
     steps: dict[str, list[str]]
+    """This and later price steps on sale, each with the pools whose selling out ends the step."""
     is_code_applied: bool
     needs_approval: bool
     admits: int
+    """The number of people per ticket; 0 for a donation."""
 
     @property
     def joins_waitlist(self) -> bool:
@@ -165,39 +168,40 @@ class TicketTypeViewBuilder:
             )
         summary = ticket_type.summary.best(language) if ticket_type.summary else self._days_text(ticket_type)
         return TicketTypeView(
-            ticket_type.key,
-            ticket_type.title.best(language),
-            " · ".join(
+            key=ticket_type.key,
+            title=ticket_type.title.best(language),
+            summary=" · ".join(
                 filter(
                     None,
                     (summary, admits_text(ticket_type.admits, language), self._seating_text(ticket_type)),
                 )
             ),
-            self._price_text(ticket_type, price_minor),
-            price_minor,
-            full_minor,
-            self._fmt.money(full_minor, currency)
+            price=self._price_text(ticket_type, price_minor),
+            price_minor=price_minor,
+            full_minor=full_minor,
+            before=self._fmt.money(full_minor, currency)
             if price_minor != full_minor and ticket_type.minimum_minor is None
             else "",
-            bool(price_minor and any(ticket_type.tax_rates_bp)),
-            currency,
-            ticket_type.pools,
-            free,
-            availability,
-            note,
-            self._sales_period_text(ticket_type) if availability in ON_SALE else "",
-            ticket_type.key in self._predecessor_keys,
-            ticket_type.key in self._locked,
-            ticket_type.addon_to,
-            ticket_type.group,
-            self._price_choice(ticket_type),
-            {
+            taxed=bool(price_minor and any(ticket_type.tax_rates_bp)),
+            currency=currency,
+            pools=ticket_type.pools,
+            free=free,
+            offer=availability,
+            note=note,
+            period=self._sales_period_text(ticket_type) if availability in ON_SALE else "",
+            has_successor=ticket_type.key in self._predecessor_keys,
+            locked=ticket_type.key in self._locked,
+            addon_to=ticket_type.addon_to,
+            group=ticket_type.group,
+            choice=self._price_choice(ticket_type),
+            steps={
                 step.key: pools
                 for step, pools in steps_on_sale(self._spec, ticket_type.key, self._now_ms, self._code)
             },
-            self._code is not None and is_code_used_for(self._spec, self._code, ticket_type.key),
-            ticket_type.addon_to is None and self._spec.needs_approval_for((ticket_type.key,)),
-            ticket_type.admits,
+            is_code_applied=self._code is not None
+            and is_code_used_for(self._spec, self._code, ticket_type.key),
+            needs_approval=ticket_type.addon_to is None and self._spec.needs_approval_for((ticket_type.key,)),
+            admits=ticket_type.admits,
         )
 
     def _seating_text(self, ticket_type: TicketType) -> str:
@@ -285,6 +289,7 @@ class TicketTypeViewBuilder:
             self._spec, ticket_type.key, self._now_ms
         ):
             return TicketTypeAvailability.OVER
+        # With a strict waitlist, nobody overtakes the waiting orders. Only donations need no seat.
         if seats_in_scarcest_pool(self._free_by_pool, ticket_type.pools) >= ticket_type.admits and not (
             ticket_type.admits and self._waiting and has_strict_waitlist(self._spec)
         ):

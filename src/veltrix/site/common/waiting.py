@@ -36,7 +36,10 @@ from veltrix.web.requests import ClientDisconnected, Handler, HttpRequest, HttpR
 
 _TEMPORARY_CODES: Final = (*OUTAGE_CODES, "stopping", "too_many_requests")
 _CHECKOUT_PATHS: Final = ("/e/", EMBED_PATH_PREFIX)
-"""The checkout's forms work without the database, and change nothing unless they have a key."""
+"""Checkout forms are always safe to repeat: without an idempotency key, they change nothing.
+
+They also work without the database, so they do not wait for it.
+"""
 _ORDER_PATHS: Final = ("/r/", "/i/", "/o/", "/pay/")
 """The path prefixes of forms that are safe to repeat if they have an idempotency key (`key`)."""
 
@@ -91,6 +94,7 @@ class WaitingPages:
         self._forms_in_progress = 0
 
     def wrap_operation(self, operation: Operation) -> Operation:
+        """Make the handler of an HTML form wait through outages. Other operations are returned unchanged."""
         if not (operation.page and operation.method == "POST"):
             return operation
 
@@ -103,6 +107,7 @@ class WaitingPages:
         return msgspec.structs.replace(operation, handler=handler)
 
     async def _hold(self, handler: Handler, request: HttpRequest) -> Sendable:
+        """Run a form's handler, keeping the request open while the service is unavailable."""
         body = await _small_body(request)
         began_s = self._now_s()
         form = _HeldForm(request, body, partial(self._may_wait, began_s), self._random_bytes)
@@ -156,6 +161,11 @@ class WaitingPages:
         return response
 
     async def _waiting_page(self, problem: Problem, request: HttpRequest) -> HttpResponse | None:
+        """Render the waiting page, or return None if the error page must be shown instead.
+
+        The template gets the fields to resubmit as `sent`. `doubt` warns that a form which is unsafe to
+        repeat may already have taken effect.
+        """
         wait_s = problem.retry_after_s
         if problem.code in ("overloaded", "too_many_requests"):
             wait_s += self._random_bytes.token(1)[0] % (wait_s + 2)  # jitter
@@ -191,6 +201,7 @@ class WaitingPages:
 
 
 async def _small_body(request: HttpRequest, timeout_s: float | None = None) -> bytes | None:
+    """Read the request body, or return None if its size is unknown or too large to keep in memory."""
     length = request.headers.get(b"content-length", b"")
     if not length.isdigit() or int(length) > limits.FORM_HELD_MAX_BYTES:
         return None

@@ -1,8 +1,8 @@
-"""Renders a step of the checkout, for a single event or for several occurrences (dates) of a series.
+"""Renders a step of the checkout, for a single event or for several dates of a series.
 
-`request.test_mode_notice` is the text key of a warning that no real money can be paid online: either payments
-are in test mode, or online payment is unavailable (`NOT_SET_UP`). A page view's `closed` is the sentence that
-tells visitors why they cannot order, and is empty if they can.
+A handler first calls `offered_page` to learn what the visitor can order. It combines that with the form's
+values in a `Checkout`, which `render_checkout` turns into HTML. If a submitted form cannot be accepted, for
+example because the price has risen, the step is rendered again with `Feedback` that says why.
 """
 
 from __future__ import annotations
@@ -80,6 +80,8 @@ def render_checkout(
     submitted_key = values.get("key", "")
     if feedback.code_fault:
         errors["new_code"] = problem_text(feedback.code_fault, fmt.language).title
+    # `test_mode_notice` is the key of a warning that online payments are in test mode or not set up. The
+    # latter is not worth a warning if the buyer can pay in another way.
     has_other_methods = request.test_mode_notice == NOT_SET_UP and page_view.ways_to_pay
     response = pages.page(
         request,
@@ -118,27 +120,30 @@ def offered_page(
     request: HttpRequest, translated: Event, view: EventView, values: dict[str, str],
     applied: AppliedCode | None, fmt: Formatter,
 ) -> EventPageView:  # fmt: skip
-    """Build the event's view model, adjusted for courses, invitations, passes and usable payment methods."""
+    """Build the event's view model, restricted to what this visitor can order.
+
+    Setting `closed` ends the sale on the page: it is the sentence that tells visitors why they cannot order.
+    """
     spec = translated.spec
     language = fmt.language
     now_ms = fmt.now_ms
     may_wait = spec.waitlist is not None and view.waiting < spec.waitlist.size
     page_view = event_view(translated, language, now_ms, view.pools, view.waiting, applied, may_wait=may_wait)
     if request.course is not None:  # the event belongs to a series that is sold only as a whole
-        closed = page_view.closed or texts(language, "pages")["several_whole_only"]
+        closed_reason = page_view.closed or texts(language, "pages")["several_whole_only"]
         cancellation_policy = cancellation_policy_text(spec, language, now_ms, request.course)
-        full = texts(language, "pages")["offer_full"]  # a course has no waitlist
+        sold_out_note = texts(language, "pages")["offer_full"]  # a course has no waitlist
         tickets = [
-            ticket._replace(note=full)
+            ticket._replace(note=sold_out_note)
             if ticket.offer is TicketTypeAvailability.WAITLIST and ticket.note
             else ticket
             for ticket in page_view.tickets
         ]
-        page_view = page_view._replace(closed=closed, returning=cancellation_policy, tickets=tickets)
+        page_view = page_view._replace(closed=closed_reason, returning=cancellation_policy, tickets=tickets)
     # "By invitation only" replaces "sold out" and "opens later", but no other reason for being closed.
     if spec.invited_only and (page_view.full or page_view.opens or not page_view.closed):
-        closed = texts(language, "pages")["invitation"]["only"]
-        page_view = page_view._replace(closed=closed, full=False, opens="", opens_in_ms=0)
+        closed_reason = texts(language, "pages")["invitation"]["only"]
+        page_view = page_view._replace(closed=closed_reason, full=False, opens="", opens_in_ms=0)
     if request.remaining_dates == 0:  # the event sells passes for a series with no dates left
         page_view = page_view._replace(closed=texts(language, "pages")["card_no_more"])
     if request.test_mode_notice == NOT_SET_UP:
@@ -146,18 +151,21 @@ def offered_page(
         page_view = page_view._replace(ways_to_pay=options)
     # Without a usable payment method, close the sale unless some ticket may be free.
     if spec.payment is not None and not (page_view.ways_to_pay or page_view.closed):
-        reason = request.test_mode_notice or ("transfers_ended" if spec.payment.transfer else "")
-        if reason and not any(
+        reason_key = request.test_mode_notice or ("transfers_ended" if spec.payment.transfer else "")
+        if reason_key and not any(
             not ticket_type.price_minor or ticket_type.choice for ticket_type in page_view.on_sale
         ):
-            page_view = page_view._replace(closed=texts(language, "pages")[reason])
+            page_view = page_view._replace(closed=texts(language, "pages")[reason_key])
     if any(_ATTENDEE_FIELD.fullmatch(name) and text for name, text in values.items()):
         page_view = page_view._replace(names=True)  # typed before the organizer stopped asking
     return page_view
 
 
 def _earlier_registration_time(values: dict[str, str]) -> str:
-    """The timestamp of the registration that the duplicate warning mentions; empty for no warning."""
+    """Return when the buyer last ordered, as epoch ms in a string, or "" if no duplicate warning is due.
+
+    The handler sets `registered` when it detects a duplicate. The form then sends that time back as `again`.
+    """
     if RERENDER_FIELD in values and whole_number(values.get("again", "")):
         return values["again"]  # repeat the duplicate warning after a change of language
     return str(whole_number(values.get("registered", "")) or "")

@@ -1,7 +1,8 @@
 """The view model of the two checkout pages: the choice of tickets, and the buyer's details with the total.
 
-In field names, `seats` are tickets and `category` is a ticket type. A price step is a ticket type that
-follows another, as a regular price follows an early-bird price.
+The selection lives in the form. For example, `seats=2&s0.category=early&s1.category=early` asks for two
+tickets of the type "early". If only one early-bird ticket is left, `Checkout` moves the second to the next
+price step, the ticket type that follows it, and computes the total from that.
 """
 
 from __future__ import annotations
@@ -192,33 +193,40 @@ class Checkout:
         """
         count = requested_ticket_count(self.values, self.page.seats_most)
         code_type_keys = () if self._code is None else self._code.categories
-        on_sale = sorted(
+        keys_on_sale = sorted(
             (ticket.key for ticket in self.page.on_sale if ticket.admits),
             key=lambda key: key not in code_type_keys,
         )
-        first = self.values.get("s0.category")
-        if not self.page.on_sale or (first == "" and not is_new_code):
+        # An empty value means that the visitor chose no tickets, and None that the form has no such field.
+        first_requested_key = self.values.get("s0.category")
+        if not self.page.on_sale or (first_requested_key == "" and not is_new_code):
             return []
-        candidates = [key for key in on_sale if key in code_type_keys] or on_sale
-        if len(candidates) > 1 and (first == "" or self.values.keys().isdisjoint(_CHOICE_FIELDS)):
+        candidates = [key for key in keys_on_sale if key in code_type_keys] or keys_on_sale
+        if len(candidates) > 1 and (
+            first_requested_key == "" or self.values.keys().isdisjoint(_CHOICE_FIELDS)
+        ):
             return []
         to_switch = 0
-        if is_new_code and self.applied is not None and on_sale and on_sale[0] in code_type_keys:
+        if is_new_code and self.applied is not None and keys_on_sale and keys_on_sale[0] in code_type_keys:
             to_switch = count if self.applied.left is None else self.applied.left
-        chosen: list[str] = []
+        chosen_keys: list[str] = []
         for index in range(count):
             requested = self.values.get(f"s{index}.category", "")
-            steps = [
+            acceptable_keys = [
                 requested,
                 *(step.key for step in price_steps(self._spec, first_step(self._spec, requested))),
             ]
-            ticket = next(filter(None, map(self.page.ticket_of, steps)), "")
+            ticket = next(filter(None, map(self.page.ticket_of, acceptable_keys)), "")
             if index < to_switch and ticket not in code_type_keys and not self._spec.is_donation(ticket):
-                ticket = on_sale[0]
-            if not (ticket or on_sale):
+                ticket = keys_on_sale[0]
+            if not (ticket or keys_on_sale):
                 return []
-            chosen.append(ticket or (chosen[-1] if chosen and chosen[-1] in on_sale else on_sale[0]))
-        return chosen + missing_seats(self._spec, chosen)
+            chosen_keys.append(
+                ticket
+                or (chosen_keys[-1] if chosen_keys and chosen_keys[-1] in keys_on_sale else keys_on_sale[0])
+            )
+        # A group ticket needs one entry per person, so complete any partial group.
+        return chosen_keys + missing_seats(self._spec, chosen_keys)
 
     @property
     def obstacle(self) -> str:
@@ -300,8 +308,8 @@ class Checkout:
         ]
 
     def _row(self, ticket_type: TicketTypeView, chosen: int) -> TicketRow:
-        steps = [step.key for step in price_steps(self._spec, ticket_type.key, self._code)]
-        next_step = next((ticket for ticket in self.page.tickets if [ticket.key] == steps[1:2]), None)
+        step_keys = [step.key for step in price_steps(self._spec, ticket_type.key, self._code)]
+        next_step = next((ticket for ticket in self.page.tickets if [ticket.key] == step_keys[1:2]), None)
         note = ticket_type.note
         max_quantity = self.page.seats_most
         if ticket_type.offer is TicketTypeAvailability.FREE and (
@@ -321,18 +329,23 @@ class Checkout:
         )
         people_per_ticket = ticket_type.admits or 1
         return TicketRow(
-            ticket_type,
-            "" if self._spec.sells_passes else note,
-            later_price,
-            chosen // people_per_ticket,
-            max_quantity // people_per_ticket,
-            self._prices(ticket_type, max_quantity),
+            category=ticket_type,
+            note="" if self._spec.sells_passes else note,
+            later_price=later_price,
+            chosen=chosen // people_per_ticket,
+            most=max_quantity // people_per_ticket,
+            prices=self._prices(ticket_type, max_quantity),
         )
 
     def _prices(self, ticket_type: TicketTypeView, count: int) -> list[int]:
+        """Return `TicketRow.prices` for up to `count` people.
+
+        For example, [1000, 1000, 1500] means that two tickets cost 10.00, and every further ticket 15.00.
+        """
         step_keys = ticket_types_across_steps(
             self._spec, [ticket_type.key] * count, self._fmt.now_ms, self._free, self._code
         )
+        # There is one price per person. A group ticket's price is on its first person.
         prices = marginal_prices(self._spec, step_keys, self.applied, self._fmt.now_ms)[
             :: ticket_type.admits or 1
         ]
@@ -393,6 +406,7 @@ class Checkout:
 
     @cached_property
     def seats(self) -> list[TicketForm]:
+        """The form section of each selected ticket."""
         # For each ticket, the index of the first ticket of its group, which carries the group's price.
         group_leaders = group_start_indexes(self._spec, self.steps)
         groups_using_code = {group_leaders[line.ticket] for line in self.quote.lines if line.uses_code}
@@ -412,6 +426,7 @@ class Checkout:
         return list(starmap(self._with_slots, enumerate(forms))) if self.page.timed_addons else forms
 
     def _with_slots(self, index: int, form: TicketForm) -> TicketForm:
+        """Add the add-ons that have time slots, such as workshops, to a ticket's form section."""
         addons = [
             addon._replace(price=form.price_of(addon))
             for addon in self.page.timed_addons

@@ -1,8 +1,11 @@
 """The pages that explain a draw (a ticket lottery) and let the visitor's browser verify its result.
 
-There is a public page, and a page for each entry (an order that takes part). The draw combines a secret, to
-which the server commits in advance, with a value from the beacon (drand, a public source of randomness). The
-proof is the published data from which the page's script checks the draw.
+The server first publishes the hash of a secret, the commitment. When the draw closes, it publishes the list
+of entries (the orders that take part). The entries are then ranked using the secret and a later random value
+from drand, a public beacon that emits one value per numbered round. Finally the secret is revealed.
+
+`DrawProof` holds what has been published so far, and the page's script recomputes the draw from it. An
+entrant's own page also checks that their entry is on the list.
 """
 
 from __future__ import annotations
@@ -142,9 +145,10 @@ def _view(
     fmt: Formatter,
 ) -> DrawView:
     own_entry = (registration.entry or None) if registration else None
-    entry = protocol.entry_id(registration.id) if registration and own_entry and own_entry.listed else ""
+    entry_id = protocol.entry_id(registration.id) if registration and own_entry and own_entry.listed else ""
     proof_path = f"/v1/events/{event.id}/draw"
     weaknesses = _weaknesses(proof)
+    # A weakness is a reason to trust the draw less, such as a missing beacon value.
     caveats = [words["weaknesses"][weakness] for weakness in weaknesses]
     is_from_drand = proof.signature is not None and "test_beacon" not in weaknesses
     # Version 1 of the protocol proves only the drawn order, not who won.
@@ -172,14 +176,14 @@ def _view(
         round_url=_ROUND_URL.format(chain=proof.chain_hash, round=proof.round) if is_from_drand else "",
         is_revealed=is_revealed,
         is_unlisted=own_entry is not None and not own_entry.listed and proof.list_hash is not None,
-        entry=entry,
-        place=own_entry.place if own_entry and entry else None,
+        entry=entry_id,
+        place=own_entry.place if own_entry and entry_id else None,
         outcome=(own_entry and own_entry.published_outcome) or "",
         removals=words["steps"]["removals"].format(**proof.removals) if proof.removals else "",
         explanation=[words["explanation"][sentence] for sentence in sentence_keys],
-        steps=_steps(event, proof, weaknesses, words, fmt, has_entry=bool(entry)),
+        steps=_steps(event, proof, weaknesses, words, fmt, has_entry=bool(entry_id)),
         caveats=caveats,
-        numbers=_proof_values(proof, entry, words["labels"]),
+        numbers=_proof_values(proof, entry_id, words["labels"]),
     )
 
 
@@ -201,6 +205,10 @@ def _steps(
     *,
     has_entry: bool,
 ) -> list[Step]:
+    """Return the texts for the checks of secret, list and beacon; empty until the draw has closed.
+
+    `proof.signature` is the beacon's value. `proof.given_up_at` is set if the draw stopped waiting for it.
+    """
     if proof.closed_at is None or proof.entries is None:
         return []
     step_texts = words["steps"]
@@ -208,11 +216,11 @@ def _steps(
     closing_time = f"{fmt.day(proof.closed_at, zone)}, {fmt.time(proof.closed_at, zone)}"
     entry_count_text = step_texts["entries"].format(count=fmt.count(proof.entries))
     if proof.round is None or proof.signature is None:
-        beacon = step_texts["given_up" if proof.given_up_at else "no_beacon"], step_texts["alone"]
+        beacon_texts = step_texts["given_up" if proof.given_up_at else "no_beacon"], step_texts["alone"]
     else:
         source = step_texts["from_test" if "test_beacon" in weaknesses else "from_drand"]
         claim = step_texts["beacon_first" if Weakness.PUBLISHED_LATE in weaknesses else "beacon"]
-        beacon = claim, source.format(time=fmt.time(protocol.round_time_ms(proof.round), zone))
+        beacon_texts = claim, source.format(time=fmt.time(protocol.round_time_ms(proof.round), zone))
     list_key = "own_entry" if has_entry else "list"
     return [
         Step("secret", step_texts["secret"], step_texts["sealed"], step_texts["secret_failed"]),
@@ -222,14 +230,14 @@ def _steps(
             f"{closing_time} · {entry_count_text}",
             step_texts[f"{list_key}_failed"],
         ),
-        Step("beacon", *beacon, step_texts["beacon_failed"]),
+        Step("beacon", *beacon_texts, step_texts["beacon_failed"]),
     ]
 
 
-def _proof_values(proof: DrawProof, entry: str, labels: _Words) -> list[tuple[str, str]]:
+def _proof_values(proof: DrawProof, entry_id: str, labels: _Words) -> list[tuple[str, str]]:
     """Return the proof's labelled values in full, because a forger could match a shortened one."""
-    numbers = {
-        "entry": entry and f"{protocol.short_entry(entry)} ({entry})",
+    values = {
+        "entry": entry_id and f"{protocol.short_entry(entry_id)} ({entry_id})",
         "commitment": proof.commitment,
         "list_hash": proof.list_hash,
         "published_at": proof.published_at,
@@ -238,4 +246,4 @@ def _proof_values(proof: DrawProof, entry: str, labels: _Words) -> list[tuple[st
         "secret": proof.secret,
         "results_hash": proof.results_hash,
     }
-    return [(labels[name], str(value)) for name, value in numbers.items() if value]
+    return [(labels[name], str(value)) for name, value in values.items() if value]

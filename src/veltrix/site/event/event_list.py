@@ -1,8 +1,10 @@
 """The start page, and an organizer's public events as a page and as an iCalendar feed.
 
-Events that are open, closed or ended are public, unless they are unlisted or for invited people only.
-Drafts never are. Cancelled events are left out too, because they may have been drafts until then; calendar
-apps remove what is no longer in the feed.
+A series, such as a weekly class, has one event for each occurrence. The page shows the series as one row
+beside the standalone events, whereas the feed has every occurrence.
+
+Drafts, unlisted events and events for invited people are left out. So are cancelled events, because they may
+have been drafts until then; calendar apps remove what is no longer in the feed.
 """
 
 from __future__ import annotations
@@ -49,24 +51,28 @@ _REFRESH_INTERVAL: Final = timedelta(hours=1)
 
 
 class SeriesListRow(NamedTuple):
-    """A series as one row of the list: its next occurrence, and the number of upcoming ones (`dates`)."""
+    """A series as one row of the list."""
 
     id: str
     url: str
     title: str
     dates: int
+    """The number of upcoming occurrences."""
     starts: str
+    """The local start time of the next occurrence."""
 
 
 class ListedEvent(NamedTuple):
     """An event or series in the public list."""
 
     starts: str
+    """The local start time, by which the list is sorted."""
     url: str
     title: str
     when: str
     place: str
     note: str
+    """A remark, such as why the sale is closed, when it opens, or when its ticket lottery closes."""
     picture: str
     """The URL of an uploaded picture. If it is empty, the generated SVG in `cover` is shown."""
     cover: Markup
@@ -92,6 +98,7 @@ class PublicEventListPages:
         self.series = series
         self._pages = pages
         self._websites = websites
+        # During a database outage, these caches serve the last values that they loaded.
         fresh_s, size = limits.EVENT_LIST_FRESH_S, limits.EVENTS_PRELOADED_MAX
         self._standalone_events = FallbackCache(self._load_standalone_events, clock, fresh_s, size)
         self._public_events = FallbackCache(self._load_public_events, clock, fresh_s, limits.PAGES_CACHED)
@@ -99,7 +106,7 @@ class PublicEventListPages:
         self._organizers = FallbackCache(queries.organizers, clock, fresh_s, max_entries=1)
 
     async def preload(self, organizer: str, open_events: Sequence[EventView]) -> None:
-        """Load what the lists need to show these events during an outage."""
+        """Fill the caches, so that the lists can show these events during a database outage."""
         standalone = [view for view in open_events if view.event.spec.series is None]
         self._standalone_events.set_fallback(organizer, standalone)
         for record in await self._all_series.latest(organizer):
@@ -128,24 +135,24 @@ class PublicEventListPages:
 
     async def _render_list(self, request: HttpRequest, organizer: str) -> RenderedPage:
         views = await self._listed_events(organizer, standalone_only=True)
-        series = await self._series_rows(request, organizer)
-        if not views and not series:
+        series_rows = await self._series_rows(request, organizer)
+        if not views and not series_rows:
             await self._listed_events(organizer)  # raises if the organizer has no public event
         upcoming = [view for view in views if view.event.spec.ends_ms() > self._clock.now_ms()]
-        rows = [self._series_card(request, series_row) for series_row in series]
+        rows = [self._series_card(request, series_row) for series_row in series_rows]
         for index, view in enumerate(upcoming):
             branding = request.branding
             if index < limits.LISTED_PICTURES_MAX:
                 branding = await self._brandings.find(organizer, view.event.id)
             rows.append(self._event_card(request, view, branding))
-        feed = f"{self._settings.current.base_url}/e/{organizer}/calendar.ics"
+        feed_url = f"{self._settings.current.base_url}/e/{organizer}/calendar.ics"
         response = self._pages.page(
             request,
             "event_list.html",
             organizer=organizer,
             rows=sorted(rows, key=lambda row: row.starts),
-            feed=feed,
-            subscribe=f"webcal://{feed.partition('://')[2]}",
+            feed=feed_url,
+            subscribe=f"webcal://{feed_url.partition('://')[2]}",
         )
         return RenderedPage(response, [view.event.spec for view in upcoming])
 
@@ -157,34 +164,34 @@ class PublicEventListPages:
         note = text["offer_waitlist"] if page_view.waits else ""
         if page_view.draw is not None and page_view.enters:
             draw = page_view.draw
-            words = text["entry"]
-            note = words["listed"].format(time=draw.closes) if draw.is_open else words["running"]
+            draw_texts = text["entry"]
+            note = draw_texts["listed"].format(time=draw.closes) if draw.is_open else draw_texts["running"]
         schedule = describe_days(event.spec.days, event.spec.time_zone, fmt)
         return ListedEvent(
-            event.spec.starts_local,
-            f"/e/{event.organizer}/{event.spec.slug}",
-            page_view.title,
-            schedule.brief
+            starts=event.spec.starts_local,
+            url=f"/e/{event.organizer}/{event.spec.slug}",
+            title=page_view.title,
+            when=schedule.brief
             if schedule
             else fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True),
-            event_venue(event.spec, fmt.language).title,
-            (page_view.closed or page_view.opens or note).removesuffix("."),
-            branding.picture,
-            Markup(event_cover(event, branding.colour)),  # noqa: S704 - contains no user input
+            place=event_venue(event.spec, fmt.language).title,
+            note=(page_view.closed or page_view.opens or note).removesuffix("."),
+            picture=branding.picture,
+            cover=Markup(event_cover(event, branding.colour)),  # noqa: S704 - contains no user input
         )
 
     def _series_card(self, request: HttpRequest, series: SeriesListRow) -> ListedEvent:
         fmt = self._pages.formatter(request)
         branding = request.branding
         return ListedEvent(
-            series.starts,
-            series.url,
-            series.title,
-            fmt.when(series.starts, "UTC", short=True),
-            "",
-            texts(fmt.language, "pages")["series_dates"].format(count=series.dates),
-            branding.picture,
-            Markup(cover_svg(series.id, branding.colour)),  # noqa: S704 - contains no user input
+            starts=series.starts,
+            url=series.url,
+            title=series.title,
+            when=fmt.when(series.starts, "UTC", short=True),
+            place="",
+            note=texts(fmt.language, "pages")["series_dates"].format(count=series.dates),
+            picture=branding.picture,
+            cover=Markup(cover_svg(series.id, branding.colour)),  # noqa: S704 - contains no user input
         )
 
     @html_page("GET", "/", "startPage", Audience.EVERYBODY)
@@ -237,8 +244,8 @@ class PublicEventListPages:
     @html_page("GET", "/e/{organizer}/{slug}/calendar.ics", "seriesFeed", Audience.EVERYBODY)
     async def series_calendar(self, request: HttpRequest) -> HttpResponse:
         """The feed of a series' occurrences."""
-        organizer, series = request.params["organizer"], request.params["slug"]
-        views = await self.series.feed_occurrences(organizer, series)
+        organizer, series_id = request.params["organizer"], request.params["slug"]
+        views = await self.series.feed_occurrences(organizer, series_id)
         title = views[0].event.spec.title.best(self._pages.language(request)) if views else organizer
         return await self._feed(request, organizer, views, title)
 

@@ -1,12 +1,15 @@
 """The checkout: an event's public page with the ticket selection, then the buyer's details, then the order.
 
 Both steps use the event's URL; the second adds `?step=details`. They work without JavaScript: whenever more
-input is needed, a step is rendered again with the submitted `values` (see `common/forms.py`). A hidden
-idempotency key in the details form makes resubmitting safe.
+input is needed, a step is rendered again with the submitted form `values`, in which `s0.category` is the
+first ticket's type. A hidden idempotency key makes resubmitting safe.
 
-Pages without personal data come from `PageCache` and contain no key, so their script generates one. The
-details step is therefore cached only if the script requests it with `js=1`. Visitors with an access code or a
-reservation (an unpaid order in `request.last_order`; see `reservations`) get uncached pages.
+A complete form becomes a command (`Envelope`), whose id derives from that key. The command is queued, and
+then accepted or refused in a stored decision. If the buyer came back from the payment page, the new order
+replaces their unpaid one, the reservation (`request.last_order`).
+
+Pages without personal data are cached and contain no key, so their script generates one. The details step is
+therefore cached only if the script requests it with `js=1`.
 """
 
 from __future__ import annotations
@@ -214,6 +217,7 @@ class EventPages:
 
         async def render() -> RenderedPage:
             seats = msgspec.to_builtins(seats_out(view))
+            # Open pages compare this value with their own to notice that they are outdated.
             seats["edition"] = edition(view.event, self._ports.clock.now_ms())
             return RenderedPage(json_response(seats), [view.event.spec])
 
@@ -245,8 +249,9 @@ class EventPages:
         view = await self._view(request, values, recent=RERENDER_FIELD in values)
         if request.remaining_dates == 0:  # the event sells passes for a series with no dates left
             return self._render(request, view, values, status=409)
-        added = apply_quantities(values, view.event.spec)
+        added_indexes = apply_quantities(values, view.event.spec)
         code = await self._codes.check(request, view, values)
+        # The visitor only asked for an updated form, for example to go back or to apply an access code.
         if RERENDER_FIELD in values or code.is_new:
             redraw = values.get(RERENDER_FIELD, "")
             copy_first_ticket(values, redraw, view.event.spec.categories)
@@ -262,9 +267,12 @@ class EventPages:
             return self._render(request, view, values, code=code, step=step, seat_map=seat_map)
         if code.blocks_form:
             return self._render(request, view, values, status=STATUS[code.fault], code=code)
+        # The visitor set all quantities to zero.
         if values.get("s0.category") == "" and any(name.startswith(QUANTITY_PREFIX) for name in values):
             return self._render(request, view, values, code=code)
-        if _lacks_tickets(values, view.event.spec) or _new_tickets_need_input(values, added, view.event.spec):
+        if _lacks_tickets(values, view.event.spec) or _new_tickets_need_input(
+            values, added_indexes, view.event.spec
+        ):
             return self._render(request, view, values, notice="seats_added", code=code)
         indexes = range(requested_ticket_count(values, limits.SEATS_PER_REGISTRATION_MAX))
         if any(lacks_fields(values, index, view.event.spec) for index in indexes):
@@ -288,14 +296,15 @@ class EventPages:
             return self._render(request, view, values, status=409, notice="reserved_code", step=_TICKETS)
         fmt, notice = self._pages.formatter(request), ""
         shown_minor = _shown_total_minor(view, values, tickets, code.applied, fmt)
-        current = quote_form(view, values, tickets, code.applied, fmt)
+        current_quote = quote_form(view, values, tickets, code.applied, fmt)
         slots = SlotSelection(view, values, tickets, fmt)
         if slots.entry_fault or slots.faults:
             notice = SLOTS_NOTICE
-        elif _has_changed_price_step(current, tickets) or (
-            current.total_minor > shown_minor and not code.fault
+        elif _has_changed_price_step(current_quote, tickets) or (
+            current_quote.total_minor > shown_minor and not code.fault
         ):
             notice = _PRICE_NOTICE
+        # `gets=seat` means that the submit button promised a seat.
         elif values.get("gets") == "seat" and (
             slots.waits or self._would_be_waitlisted(request, view, code, tickets)
         ):
@@ -307,7 +316,7 @@ class EventPages:
                 request, values, view, shown_minor, has_notice=bool(notice)
             )
         except Problem as problem:
-            if is_decided(problem):
+            if is_decided(problem):  # a recorded refusal uses up the idempotency key
                 values["key"] = next_idempotency_key(values["key"])
                 view = await self._view(request, values)  # free seats may have changed
                 code = await self._codes.check(request, view, values)
@@ -348,6 +357,7 @@ class EventPages:
         waitlist = view.event.spec.waitlist
         # Counts may change with every order.
         shows_counts = view.waiting or view.event.spec.slot_rows or _shows_seats_only(request)
+        # The cached page is rendered again when any of these values changes.
         sources = (
             view.event.id,
             view.event.version,
@@ -495,6 +505,7 @@ class EventPages:
         return changed and not await self._is_repeated(envelope)
 
     async def _is_repeated(self, envelope: Envelope) -> bool:
+        """Return whether a command with the same idempotency key and content has already been decided."""
         prior = await self._ports.queries.decision(envelope.id)
         return prior is not None and prior[0].fingerprint == envelope.fingerprint
 
@@ -511,16 +522,16 @@ class EventPages:
             return None
         now_ms = self._ports.clock.now_ms()
         orders = self._recent_cookie.find_all(request.headers, envelope.event, envelope.body.person, now_ms)
-        for at_ms, command in orders:
-            if command == envelope.id:  # a second click
+        for at_ms, command_id in orders:
+            if command_id == envelope.id:  # a second click
                 return None
-            if not (command and await self._has_failed(command)):
+            if not (command_id and await self._has_failed(command_id)):
                 return at_ms
         return None
 
-    async def _has_failed(self, command: str) -> bool:
+    async def _has_failed(self, command_id: str) -> bool:
         """Whether a queued order was refused, or has ended unpaid."""
-        prior = await self._ports.queries.decision(command)
+        prior = await self._ports.queries.decision(command_id)
         # `prior[0]` is the decision, and its subject is the registration's id.
         return prior is not None and (
             prior[0].outcome is not Outcome.ACCEPTED
@@ -567,7 +578,7 @@ class EventPages:
         is_details = step == _DETAILS and not (page_view.closed or obstacle or code.fault or code.is_new)
         if has_form and not any(form.asks for form in checkout.seats[1:]):
             is_details = False
-        counted = None if _shows_seats_only(request) else free_seats_display_cap(view.event.spec)
+        free_seats_cap = None if _shows_seats_only(request) else free_seats_display_cap(view.event.spec)
         countdown = None
         if not (notice == _PREVIEW_NOTICE or request.course or event.spec.invited_only):
             countdown = countdown_of(page_view, event.spec, fmt, has_form=has_form or is_details)
@@ -586,8 +597,10 @@ class EventPages:
             locale=self._pages.mail_locale(request, view.event),
             countdown=countdown,
             reservation=self._reservations.notice(request.last_order, event, values.get("code", "")),
-            shows=shown_state(view, fmt.now_ms, counted, with_seats=not is_details) if may_refresh else None,
-            counted=counted,
+            shows=shown_state(view, fmt.now_ms, free_seats_cap, with_seats=not is_details)
+            if may_refresh
+            else None,
+            counted=free_seats_cap,
             offers_change=is_details,
             waiting=0 if page_view.enters else view.waiting,
             changes=self._changed_terms(request, values, view.event),
@@ -630,13 +643,15 @@ class EventPages:
 
     def _changed_terms(self, request: HttpRequest, values: dict[str, str], event: Event) -> list[str]:
         """One sentence for each change of the event since the form was shown."""
-        seen = values.get("terms", "")
-        terms = terms_fingerprint(event.spec)
-        if seen in ("", terms):
+        shown_fingerprint = values.get("terms", "")
+        current_fingerprint = terms_fingerprint(event.spec)
+        if shown_fingerprint in ("", current_fingerprint):
             return []
         chosen = {value for name, value in values.items() if re.fullmatch(r"s[0-9]+\.category", name)}
         translated_spec = self._pages.translated(request, event).spec
-        return describe_changes(seen, terms, translated_spec, chosen, self._pages.formatter(request))
+        return describe_changes(
+            shown_fingerprint, current_fingerprint, translated_spec, chosen, self._pages.formatter(request)
+        )
 
 
 def _own_reservation(request: HttpRequest) -> Registration | None:

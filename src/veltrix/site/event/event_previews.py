@@ -1,8 +1,8 @@
-"""Previews of an event's page before it is public: for an unsaved event, and for a draft through a secret
-link.
+"""Previews of an event's page before it is public.
 
-The link is signed together with a random number that is stored for the event, so deleting the number revokes
-the link.
+An organizer can post an unsaved event and get its page as HTML, or share a saved draft through a secret link.
+The link's signature covers a random number that is stored for the event, so deleting the number revokes the
+link.
 """
 
 from __future__ import annotations
@@ -97,13 +97,21 @@ class EventPreviewOperations:
             is_visible = is_id(EVENT, event_id) and key.can_access_event(event_id)
             if not is_visible or (await self._event_cache.latest(event_id)).event.organizer != key.organizer:
                 raise Problem("unknown_event")
-        draft = await body.read()
-        spec, faults = parse_event_spec(draft, KeyedHashes(b""))
-        faults += faults_in_body(check_spec(spec), draft)
+        event_in = await body.read()
+        # Nothing is stored, so an empty key is enough to hash the access codes.
+        spec, faults = parse_event_spec(event_in, KeyedHashes(b""))
+        faults += faults_in_body(check_spec(spec), event_in)
         if faults:
             raise invalid_body(*faults)
         now_ms = self._ports.clock.now_ms()
-        event = Event(event_id or _UNSAVED_EVENT_ID, key.organizer, spec, "", now_ms, now_ms)
+        event = Event(
+            event_id or _UNSAVED_EVENT_ID,
+            key.organizer,
+            spec,
+            hash_key="",
+            created_ms=now_ms,
+            changed_ms=now_ms,
+        )
         pools = tuple(PoolView(pool.key, pool.capacity, taken=0, free=pool.capacity) for pool in spec.pools)
         # An unsaved event has no waitlist and no position in the command log.
         return await self._render(request, EventView(event, pools, waiting=0, partition=0, next_offset=0))
@@ -119,8 +127,8 @@ class EventPreviewOperations:
         problems=("unknown_event",),
     )
     async def read(self, event: Event) -> PreviewOut:
-        number = await self._link_numbers.get(event.organizer, event.id)
-        return self._url_response(event, None if number is None else number.value)
+        number_record = await self._link_numbers.get(event.organizer, event.id)
+        return self._url_response(event, None if number_record is None else number_record.value)
 
     @Operation(
         "POST",
@@ -142,6 +150,7 @@ class EventPreviewOperations:
             event.organizer, event.id, number, now_ms, event=event.id,
             expires_ms=now_ms + limits.PREVIEW_DAYS * limits.DAY_MS,
         )  # fmt: skip
+        # `add` keeps an existing number, so read back the one that is stored.
         await self._link_numbers.add(record)
         return await self.read(event)
 
@@ -160,13 +169,13 @@ class EventPreviewOperations:
     @html_page("GET", "/preview/{preview}", "previewPage", Audience.PREVIEW_LINK, "not_found")
     async def draft(self, request: HttpRequest) -> HttpResponse:
         """Show the page of a draft, or redirect to the public page once the event is no longer a draft."""
-        preview = self._links.signer.read_preview(request.params["preview"])
-        view = None if preview is None else await self._ports.queries.event(preview.event)
-        if preview is None or view is None:
+        token = self._links.signer.read_preview(request.params["preview"])
+        view = None if token is None else await self._ports.queries.event(token.event)
+        if token is None or view is None:
             raise Problem("not_found")
         event = view.event
-        number = await self._link_numbers.get(event.organizer, event.id)
-        if number is None or not self._links.signer.verify_preview(preview, number.value):
+        number_record = await self._link_numbers.get(event.organizer, event.id)
+        if number_record is None or not self._links.signer.verify_preview(token, number_record.value):
             raise Problem("not_found")
         if event.status is not EventStatus.DRAFT:
             return self._pages.redirect(request, f"/e/{event.id}")

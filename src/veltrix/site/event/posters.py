@@ -119,12 +119,12 @@ class PosterOperations:
             raise invalid_query("dates", "wrong_value", expected="all")
         event = (await load_own_event(self._event_cache, request)).event
         url = (await self._short_links.for_event(event.id)).url or self._links.named_page(event)
-        days: list[date] = []
+        upcoming_days: list[date] = []
         if "dates" in query and event.spec.series:
             series = (await self._series.find(event.organizer, event.spec.series.id)).value
             url = self._links.file(series_path(event.organizer, event.spec.series.id, series.slug))
             upcoming = public_occurrences(series, self._ports.clock.now_ms())
-            days = sorted(
+            upcoming_days = sorted(
                 {
                     date.fromisoformat(occurrence.starts[:10])
                     for occurrence in upcoming
@@ -132,7 +132,7 @@ class PosterOperations:
                 }
             )
         if file_format == "pdf":
-            return await self._poster(request, event, url, days)
+            return await self._poster(request, event, url, upcoming_days)
         image = poster_qr_file(url, file_format, _PIXELS_PER_MODULE)
         disposition = f'attachment; filename="{event.spec.slug}-qr.{file_format}"'.encode()
         return HttpResponse(
@@ -150,18 +150,19 @@ class PosterOperations:
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
         event = view.event.public_view()
-        data = poster_data(
+        template_data = poster_data(
             event, await self._brandings.find(event.organizer, event.id), url_language(request.scope)
         )
-        content_hash = hashlib.sha256(msgspec.json.encode(data)).hexdigest()
-        record_id = f"{event.id}.{data['language']}"
+        content_hash = hashlib.sha256(msgspec.json.encode(template_data)).hexdigest()
+        record_id = f"{event.id}.{template_data['language']}"
         stored = await self._preview_images.get(event.organizer, record_id)
         if stored is None or stored.value.shows != content_hash:
+            # Anybody can request this URL, so render only one image at a time, and queue no requests.
             if self._render_lock.locked():
                 raise Problem("overloaded").retry_after(_RETRY_S)
             async with self._render_lock:
                 image = StoredPreviewImage(
-                    content_hash, await render_png(self._isolation, "preview", data, _DPI)
+                    content_hash, await render_png(self._isolation, "preview", template_data, _DPI)
                 )
             now_ms = self._ports.clock.now_ms()
             await self._preview_images.put(event.organizer, record_id, stored, image, now_ms, event=event.id)
@@ -181,8 +182,10 @@ class PosterOperations:
         """
         branding = await self._brandings.find(event.organizer, event.id)
         data = poster_data(event, branding, request.language)
+        # The PDF renderer takes the contents of QR codes from `people`. A poster has a single code.
         data |= {"people": [{"code": url}], "address": url.partition("://")[2]}
         if days:
+            # Show the first and the last day, or only one if they are the same.
             period = dict.fromkeys(format_day(day, str(data["language"])) for day in (days[0], days[-1]))
             data["when"] = " – ".join(period)
         if branding.picture and (image := await self._images.content(branding.picture)):
@@ -199,6 +202,7 @@ def poster_data(event: Event, branding: Branding, locale: str) -> dict[str, obje
     spec = event.spec
     venue = event_venue(event.spec, language)
     day, hours = format_day_and_hours(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language)
+    # For an event that ends on another day, `hours` is the second half of a range and starts with a dash.
     comma = "" if hours.startswith("–") else ","
     return {
         "language": language,

@@ -1,9 +1,10 @@
-"""The endpoint to which the event page's script submits a registration. It reports the queue position while
-the registration waits for its decision.
+"""The endpoint to which the event page's script submits a registration, and which reports its queue position.
 
-A registration that is decided within `queue_shown_after_s` gets the same response as from the API. After
-that, the response becomes a stream of server-sent events, so that browsers do not poll while thousands
-register.
+A registration first waits in this process's intake queue. It is then appended to a partition of the shared
+command log, where it gets an `offset`. Registrations are decided (accepted or refused) in log order.
+
+If that takes less than `queue_shown_after_s`, the response is the same as from the API. Otherwise it becomes
+a stream of server-sent events, so that browsers do not poll while thousands register.
 """
 
 from __future__ import annotations
@@ -118,8 +119,8 @@ class _PendingRegistrationSource:
 
     def _queue_status(self) -> QueueStatus:
         queue_entry = self._queue_entry
-        event = self._request.params["event"]
-        partition = partition_of(event)
+        event_id = self._request.params["event"]
+        partition = partition_of(event_id)
         progress = self._gateway.progress[partition]
         if queue_entry.offset is None:
             # Not in the log yet: assume that every process has an equally long intake queue.
@@ -129,12 +130,12 @@ class _PendingRegistrationSource:
             )
         else:
             ahead = progress.queue_position(queue_entry.offset)
-        status = QueueStatus(ahead, progress.wait_s(ahead), self._demand.estimate(event, ahead))
+        status = QueueStatus(ahead, progress.wait_s(ahead), self._demand.estimate(event_id, ahead))
         if queue_entry.offset is not None:
             status.location = self._links.decision_path(
                 queue_entry.command, partition, queue_entry.offset, queue_entry.fingerprint
             )
-            if self._is_mail_deliverable(event):
+            if self._is_mail_deliverable(event_id):
                 status.writes_to = queue_entry.email
         return status
 
@@ -209,11 +210,14 @@ class QueuedRegistrationOperations:
         if_match=True,
     )
     async def register(self, request: HttpRequest) -> HttpResponse | EventStreamResponse:
-        """Register. Closing the page only ends the stream; the registration is still decided.
+        """Submit a registration. Closing the page only ends the stream; the registration is still decided.
 
-        `gets=seat` means that the button promised a seat: if the registration would be waitlisted, the
-        response is the free seats instead. That check is skipped while there is a queue, because it would
-        cost the visitor their position, and the queue shows the demand anyway.
+        `gets=seat` means that the button promised a seat. The free seats are then checked first, and are
+        returned instead if the registration would be waitlisted.
+
+        The check must not cost the visitor their position, so it is skipped while there is a queue. If Ben's
+        request arrives during Ada's check, his handler submits her registration before his own, and the
+        result of her check is ignored.
         """
         if not is_id(EVENT, request.params["event"]):
             raise Problem("unknown_event")
@@ -222,6 +226,7 @@ class QueuedRegistrationOperations:
         task: asyncio.Task[HttpResponse] | None = None
 
         def begin() -> asyncio.Task[HttpResponse]:
+            """Submit the registration only once, whether this request or the next one calls first."""
             nonlocal task
             task = task or self._start_registration(request, body, queue_entry, promised.get("total", ""))
             return task
@@ -300,14 +305,14 @@ class QueuedRegistrationOperations:
         """Return the event's availability if this registration is new and would be waitlisted, otherwise
         None.
         """
-        event = request.params["event"]
-        view = await self._queries.event(event)
+        event_id = request.params["event"]
+        view = await self._queries.event(event_id)
         if view is None or not would_be_waitlisted(view, [ticket.category for ticket in body.seats]):
             return None
-        command = self._submitter.command_id(
-            self._submitter.request_identity(request, REGISTER_ROUTE), await self._event_cache.find(event)
+        command_id = self._submitter.command_id(
+            self._submitter.request_identity(request, REGISTER_ROUTE), await self._event_cache.find(event_id)
         )
-        return seats_out(view) if await self._queries.decision(command) is None else None
+        return seats_out(view) if await self._queries.decision(command_id) is None else None
 
     def _discard_task(self, task: asyncio.Task[HttpResponse]) -> None:
         self._tasks.discard(task)

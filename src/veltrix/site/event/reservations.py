@@ -1,8 +1,11 @@
 """Lets a buyer who returns from the payment page replace their reservation (an unpaid online order).
 
-Seeing or replacing it takes two proofs. A signed cookie identifies the browser, which may be shared. The tab
-sends the order form's idempotency key, or the `replaces` token from a page that had the order's link. The
-tab's proof alone is not enough either, because somebody else may have prepared the form.
+For example, Ada orders the last two tickets, goes back, and changes her order. Her reservation would make the
+event look sold out, so the checkout counts its seats as free, and releases them when she submits.
+
+Seeing or replacing a reservation takes two proofs. A signed cookie identifies the browser, which may be
+shared. The tab sends the order form's idempotency key, or the `replaces` token from a page that had the
+order's link. The tab's proof alone is not enough either, because somebody else may have prepared the form.
 """
 
 from __future__ import annotations
@@ -51,16 +54,17 @@ _COOKIE_VALUE: Final = re.compile(rf"([a-z0-9_]{{1,64}})\.([0-9]{{1,9}})\.([0-9a
 
 
 class ReservationNotice(NamedTuple):
-    """The notice about a reservation.
-
-    `selection` is the query string that selects the same tickets, add-ons and access code. It is empty if the
-    code's text is unknown, because the order stores only a hash.
-    """
+    """The banner that tells a returning buyer about their reservation."""
 
     token: str
+    """The value of the `replaces` field."""
     link: str
     ticket_count: int
     selection: str
+    """The query string that selects the same tickets, add-ons and access code.
+
+    It is empty if the code's text is unknown, because the order stores only a hash.
+    """
 
 
 class Reservations:
@@ -95,9 +99,9 @@ class Reservations:
 
         Return None if the order's holder version has changed since, which happens with a ticket transfer.
         """
-        order_id, holder = self._read_cookie(request, event)
+        order_id, holder_version = self._read_cookie(request, event)
         order = await self._queries.registration(order_id) if order_id else None
-        return order if order is not None and order.holder == holder else None
+        return order if order is not None and order.holder == holder_version else None
 
     async def own_order(
         self, request: HttpRequest, event: str, values: Mapping[str, str]
@@ -233,15 +237,17 @@ class Reservations:
                 return match[1], int(match[2])
         return "", 0
 
-    def _tag(self, scope: str, order: str, holder: int) -> str:
-        content = f"{scope}\0{order}\0{holder}".encode()
+    def _tag(self, scope: str, order_id: str, holder_version: int) -> str:
+        content = f"{scope}\0{order_id}\0{holder_version}".encode()
         return hmac.new(self._key, content, hashlib.sha256).hexdigest()[:_TAG_CHARS]
 
 
 def is_reservation(order: Registration) -> bool:
     """Return whether this is an unpaid order that a new order may replace.
 
-    Orders by bank transfer never qualify, because the money may already have been sent.
+    Orders by bank transfer never qualify, because the money may already have been sent. Neither do orders
+    that were transferred to another person, approved by the organizer, or placed in a `booking` of several
+    dates.
     """
     is_untouched = order.payment is not UNSET and not order.payment.paid_minor and not order.former_holders
     return is_untouched and awaits_payment(order) and order.booking is UNSET and not order.approved
@@ -257,6 +263,7 @@ def without_reservation(view: EventView, order: Registration | None) -> EventVie
     reserved = Counter(
         pool for ticket_type in ticket_types if ticket_type is not None for pool in ticket_type.pools
     )
+    # If the organizer has lowered the capacity, fewer seats become free than the reservation holds.
     pools = tuple(
         replace(
             pool, taken=taken, free=max(pool.free, min(pool.free + reserved[pool.key], pool.capacity - taken))
@@ -287,7 +294,7 @@ def has_ended_unpaid(order: Registration | None) -> bool:
 
 
 def next_idempotency_key(key: str) -> str:
-    """The Idempotency-Key for another attempt after a refusal.
+    """Return the idempotency key for another attempt after a refusal: "abc", then "abc~2", then "abc~3".
 
     It is computed from the previous key, so that repeating both attempts registers only once.
     """

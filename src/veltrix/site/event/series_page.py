@@ -1,5 +1,8 @@
-"""The public page of a series (a recurring event): its next available occurrences, a month calendar, and its
-passes for several visits. A course is a series that is sold only as a whole.
+"""The public page of a series, such as a weekly yoga class: its next occurrences, a calendar, and passes.
+
+`series.dates` lists the occurrences. Each `Occurrence` points to an event of its own, which is loaded as an
+`EventView` with its free seats, and formatted as an `OccurrenceView`. Passes for several visits are sold
+through one more event. A series that is sold only as a whole (`only_together`) is called a course.
 
 The event list, the calendar feeds and the booking page also look up occurrences here.
 """
@@ -125,12 +128,12 @@ class SeriesPages:
     ) -> RenderedPage:
         now_ms = self._clock.now_ms()
         upcoming = public_occurrences(series, now_ms)
-        next_free = await self._next_occurrences(upcoming, only_free=not series.only_together)
+        next_events = await self._next_occurrences(upcoming, only_free=not series.only_together)
         # The first of these occurrences supplies the branding, texts and tickets of the page.
-        candidates = next_free or [await self._last_occurrence(series)]
-        await self._pages.load_branding(request, organizer, candidates[0].event.id)
-        event, language = self._pages.translated(request, candidates[0].event), self._pages.language(request)
-        page_view = event_view(event, language, now_ms, candidates[0].pools, candidates[0].waiting)
+        featured = next_events or [await self._last_occurrence(series)]
+        await self._pages.load_branding(request, organizer, featured[0].event.id)
+        event, language = self._pages.translated(request, featured[0].event), self._pages.language(request)
+        page_view = event_view(event, language, now_ms, featured[0].pools, featured[0].waiting)
         course = (
             await self.course_occurrences(await self.bookable_occurrences(organizer, series_id))
             if series.only_together
@@ -142,17 +145,17 @@ class SeriesPages:
         course_state = await self._course_state(series, course)
         next_rows = [
             self._occurrence_view(request, event_state, course_state)
-            for event_state in candidates[:_NEXT_SHOWN_MAX]
+            for event_state in featured[:_NEXT_SHOWN_MAX]
         ]
         # A series with only a few upcoming occurrences lists them all instead of showing a calendar.
-        listed = await self._short_list(request, upcoming, course_state) if next_free else []
+        short_list = await self._short_list(request, upcoming, course_state) if next_events else []
         response = self._pages.page(
             request,
             "series.html",
-            event=with_series_title(page_view, series, candidates, language),
-            titles_differ=titles_differ(candidates, language),
+            event=with_series_title(page_view, series, featured, language),
+            titles_differ=titles_differ(featured, language),
             tickets=page_view.on_sale or [ticket for ticket in page_view.tickets if not ticket.locked][:1],
-            head=self._head(request, url, candidates[:_NEXT_SHOWN_MAX]),
+            head=self._head(request, url, featured[:_NEXT_SHOWN_MAX]),
             # Occurrences may have moved from their planned start (`at`), so describe the actual times.
             rule=describe_recurrence(
                 shift_recurrence(
@@ -162,15 +165,15 @@ class SeriesPages:
             ),
             time=common_value([row.time for row in next_rows]),
             venue=common_value([row.venue for row in next_rows]),
-            next=listed or (next_rows[:_NEXT_LISTED_MAX] if next_free else []),
-            is_list=bool(listed),
+            next=short_list or (next_rows[:_NEXT_LISTED_MAX] if next_events else []),
+            is_list=bool(short_list),
             first=next((row for row in next_rows if row.free), None),
-            several=len(next_free) > 1,
+            several=len(next_events) > 1,
             whole=course_state,  # the availability of a course, such as "free" or "full"; otherwise empty
-            over=not next_free and await self._is_over(series),
+            over=not next_events and await self._is_over(series),
             course=self._course_view(request, course) if course else None,
             **await self._pass_context(request, series, now_ms),
-            **await self._calendar_context(request, series, upcoming, next_free, course_state, now_ms),
+            **await self._calendar_context(request, series, upcoming, next_events, course_state, now_ms),
             here=page_path,
             cover=Markup(cover_svg(series_id, request.branding.colour)),  # noqa: S704 - contains no user input
             feed=feed_url,
@@ -178,7 +181,7 @@ class SeriesPages:
         )
         pass_sale = await self._pass_sale_event(series)
         return RenderedPage(
-            response, [view.event.spec for view in (*candidates, pass_sale) if view is not None]
+            response, [view.event.spec for view in (*featured, pass_sale) if view is not None]
         )
 
     async def _short_list(
@@ -192,14 +195,14 @@ class SeriesPages:
 
     async def _pass_context(self, request: HttpRequest, series: Series, now_ms: int) -> dict[str, Any]:
         """Template variables for the passes on sale."""
-        sale = await self._pass_sale_event(series)
-        remaining = None if sale is None else _remaining_if_too_few(sale.event.spec, series, now_ms)
-        if sale is None or remaining == 0:
+        pass_sale = await self._pass_sale_event(series)
+        remaining = None if pass_sale is None else _remaining_if_too_few(pass_sale.event.spec, series, now_ms)
+        if pass_sale is None or remaining == 0:
             return {"passes": []}
-        event = self._pages.translated(request, sale.event)
+        event = self._pages.translated(request, pass_sale.event)
         language = self._pages.language(request)
         return {
-            "passes": event_view(event, language, now_ms, sale.pools).on_sale,
+            "passes": event_view(event, language, now_ms, pass_sale.pools).on_sale,
             "sale": event.id,
             "few": remaining,
         }
@@ -218,7 +221,7 @@ class SeriesPages:
         request: HttpRequest,
         series: Series,
         upcoming: Sequence[Occurrence],
-        next_free: Sequence[EventView],
+        next_events: Sequence[EventView],
         course_state: str,
         now_ms: int,
     ) -> dict[str, Any]:
@@ -227,7 +230,7 @@ class SeriesPages:
         language = self._pages.language(request)
         months = [occurrence.starts[:7] for occurrence in upcoming]
         default_month = min(months, default=f"{local_day(now_ms, series.zone):%Y-%m}")
-        default_month = next_free[0].event.spec.starts_local[:7] if next_free else default_month
+        default_month = next_events[0].event.spec.starts_local[:7] if next_events else default_month
         month = _month_or_default(lenient_query(request.scope).get("month", ""), default_month)
         first_day = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
         return {
@@ -270,8 +273,9 @@ class SeriesPages:
         series = await self.store.get_cached(event.organizer, event.spec.series.id)
         if series is None:
             return False
-        names_series = event.spec.slug == series.template["slug"] and not has_choices
-        if not (names_series or now_ms >= event.spec.ends_ms()) or not active_occurrences(series, now_ms):
+        # `series.template` holds the event settings from which the occurrences are created.
+        url_means_series = event.spec.slug == series.template["slug"] and not has_choices
+        if not (url_means_series or now_ms >= event.spec.ends_ms()) or not active_occurrences(series, now_ms):
             return False
         last = await self._load_event(series.dates[-1])
         return last is not None and last.event.status is not EventStatus.DRAFT
@@ -308,18 +312,19 @@ class SeriesPages:
         """The public occurrences for calendar feeds: upcoming ones, and those of recent months."""
         series = await self.find(organizer, series_id)
         oldest_ms = self._clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
-        oldest = f"{datetime.fromtimestamp(oldest_ms / 1000, UTC):%Y-%m-%d}"
+        oldest_day = f"{datetime.fromtimestamp(oldest_ms / 1000, UTC):%Y-%m-%d}"
         now_ms = self._clock.now_ms()
         occurrences = [
             occurrence
             for occurrence in series.dates
-            if occurrence.event and not occurrence.left_out and occurrence.starts >= oldest
+            if occurrence.event and not occurrence.left_out and occurrence.starts >= oldest_day
         ]
         past_count = len(occurrences) - len(public_occurrences(series, now_ms))
-        first = max(0, past_count - limits.SERIES_IN_FEED_MAX)
+        # Take up to `SERIES_IN_FEED_MAX` past occurrences, and as many upcoming ones.
+        first_index = max(0, past_count - limits.SERIES_IN_FEED_MAX)
         views = [
             await self._load_event(occurrence)
-            for occurrence in occurrences[first : max(0, past_count) + limits.SERIES_IN_FEED_MAX]
+            for occurrence in occurrences[first_index : max(0, past_count) + limits.SERIES_IN_FEED_MAX]
         ]
         return [view for view in views if view is not None and view.event.status in _PUBLIC_OR_ENDED]
 
@@ -401,7 +406,7 @@ class SeriesPages:
     def _course_view(self, request: HttpRequest, occurrences: Sequence[EventView]) -> CourseView:
         language = self._pages.language(request)
         now_ms = self._clock.now_ms()
-        event = event_view(
+        page_view = event_view(
             self._pages.translated(request, occurrences[0].event), language, now_ms, occurrences[0].pools
         )
         without_code = [(view, None) for view in occurrences]
@@ -410,7 +415,7 @@ class SeriesPages:
         return CourseView(
             rows,
             len({(row.time, row.venue) for row in rows}) > 1,
-            [(ticket.title, course_price(ticket, without_code, fmt)) for ticket in event.on_sale],
+            [(ticket.title, course_price(ticket, without_code, fmt)) for ticket in page_view.on_sale],
         )
 
     async def _next_occurrences(

@@ -76,34 +76,37 @@ class AddedQuestions:
         """
         pages = self._pages
         # The command's id is derived from this identity, which is the same for a retry.
-        identity = self._pages.request(access, name, values)
+        addition_identity = self._pages.request(access, name, values)
         if not isinstance(command, _Addition):
-            return await pages.submit_and_redirect(request, access, identity, command, content)
+            return await pages.submit_and_redirect(request, access, addition_identity, command, content)
         ticket, form = await self._open_questions(access, command)
         if not form.questions:
-            return await pages.submit_and_redirect(request, access, identity, command, content)
+            return await pages.submit_and_redirect(request, access, addition_identity, command, content)
         # The dialog's form sends `asked`, so without it the questions have not been shown yet.
         if "asked" not in values:
             return self._render_dialog(request, access, name, values, command.category, form)
         answers_identity = pages.request(access, f"{name}/change", values)
         try:
-            change = _validated_answers(access, form, values, pages.language(request))
+            ticket_answers = _validated_answers(access, form, values, pages.language(request))
             command_id = self._submitter.command_id(answers_identity, access.cached_event)
-            await self._files.attach(access.cached_event.event, command_id, ChangeBody(seats=[change]))
+            await self._files.attach(
+                access.cached_event.event, command_id, ChangeBody(seats=[ticket_answers])
+            )
         except Problem as problem:
             return self._render_dialog(request, access, name, values, command.category, form, problem)
-        response = await pages.submit_and_redirect(request, access, identity, command, content)
+        response = await pages.submit_and_redirect(request, access, addition_identity, command, content)
         # The command's stored result has the changed order, in which an added ticket comes last.
-        addition_id = self._submitter.command_id(identity, access.cached_event)
+        addition_id = self._submitter.command_id(addition_identity, access.cached_event)
         _, decided = await self._queries.decision(addition_id) or (None, None)
-        if change.answers and decided and (changed_order := decided.fact.registration):
+        if ticket_answers.answers and decided and (changed_order := decided.fact.registration):
             ticket = ticket or changed_order.tickets()[-1]
             access = await self._registrations.resolve_for_page(request)
-            change.number = ticket.number
-            body = ChangeBody(seats=[change], form_version=form.version)
+            ticket_answers.number = ticket.number
+            body = ChangeBody(seats=[ticket_answers], form_version=form.version)
             if ticket.box is not None:  # a guest with separate personal data; the contact answers for them
+                # Such data is changed as if through the guest's own link, which covers only this ticket.
                 access = replace(access, holder=ticket.holder, seat=ticket.number)
-                body = ChangeBody(answers=change.answers)
+                body = ChangeBody(answers=ticket_answers.answers)
             answers_command = await self._corrections.build_command(body, access, answers_identity)
             await pages.submit_and_redirect(request, access, answers_identity, answers_command, content)
         return response
@@ -118,12 +121,17 @@ class AddedQuestions:
         form = access.cached_event.event.spec.form
         if isinstance(command, AddTicket):
             return None, replace(form, questions=tuple(ticket_questions(form, [command.category])))
-        item = active_ticket(order, command.seat)
-        ticket = active_ticket(order, item.addon.ticket) if item and item.addon else item
-        if item is None or ticket is None or item.category == command.category:
+        # `command.seat` is the number of a ticket or an add-on. An add-on's answers belong to its ticket.
+        ticket_or_addon = active_ticket(order, command.seat)
+        ticket = (
+            active_ticket(order, ticket_or_addon.addon.ticket)
+            if ticket_or_addon and ticket_or_addon.addon
+            else ticket_or_addon
+        )
+        if ticket_or_addon is None or ticket is None or ticket_or_addon.category == command.category:
             return None, Form()
-        (data,) = await decrypt_registrations(self._vault, [order])
-        answers = {number: answer_set for number, _, answer_set in answer_sets(order, data)}.get(
+        (personal_data,) = await decrypt_registrations(self._vault, [order])
+        answers = {number: answer_set for number, _, answer_set in answer_sets(order, personal_data)}.get(
             ticket.number, {}
         )
         questions: dict[str, Question] = {}
@@ -138,6 +146,7 @@ class AddedQuestions:
             if condition is None or condition.question in questions:
                 questions[question.key] = question
             elif condition.is_met_by(answers.get(condition.question)):
+                # A stored answer meets the condition, and the dialog does not contain that answer.
                 questions[question.key] = replace(question, only_if=None)
         return ticket, replace(form, questions=tuple(questions.values()))
 

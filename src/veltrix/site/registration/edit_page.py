@@ -1,10 +1,11 @@
-"""The page to edit the names and answers of a registration, or of the single ticket that a link is for.
+"""The page on which people edit the names and answers of a registration.
 
-An attendee also claims an unclaimed ticket here, by entering a name and an address.
+The buyer's link covers the registration, with answers in the fields `q.KEY`, and its tickets, with
+`s0.q.KEY`, `s1.q.KEY` and so on. A guest's link covers only the ticket with the number `access.seat`. If that
+ticket is unclaimed, the guest claims it here by entering a name and an address.
 
-The hidden field `SEEN` holds hashes of the values that the form showed, so that saving does not overwrite
-concurrent changes to other fields. Answers are in the fields `q.KEY` for the registration, and `s0.q.KEY`,
-`s1.q.KEY` and so on for its tickets. `access.seat` is the ticket number if the link is for a single ticket.
+Suppose Ada changes her menu while the organizer corrects her name. The hidden field `SEEN` holds hashes of
+the values that her form showed, so saving recognizes that she left the name alone, and keeps the correction.
 """
 
 from __future__ import annotations
@@ -46,12 +47,13 @@ from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
 
 
 class TicketFields(NamedTuple):
-    """A ticket in the form: its number, its position within the registration, and the keys of its
-    questions."""
+    """A ticket in the form."""
 
     number: int
     place: int
+    """The ticket's position within the registration."""
     asked: Collection[str]
+    """The keys of the questions that apply to the ticket."""
 
 
 class EditRegistrationPages:
@@ -118,10 +120,10 @@ class EditRegistrationPages:
         values, access = await self._pages.read_registration_form(request)
         # The question's key is untrusted input, so its length is capped.
         answers: dict[str, Any] = {values.get("question", "")[:64]: bool(values.get("allow"))}
-        number = parse_ticket_number(values)
+        ticket_number = parse_ticket_number(values)
         body = ChangeBody(answers=answers)
-        if number is not None and access.seat is None:
-            body = ChangeBody(seats=[SeatChange(number, answers=answers)])
+        if ticket_number is not None and access.seat is None:
+            body = ChangeBody(seats=[SeatChange(ticket_number, answers=answers)])
         identity = self._pages.request(access, "permissions", values)
         command = await self._corrections.build_command(body, access, identity)
         return await self._pages.submit_and_redirect(
@@ -150,13 +152,14 @@ class EditRegistrationPages:
             return {"name": person.name, **answers_to_fields("s0.q.", person.answers, form)}
         fields = {"name": person.name, **answers_to_fields("q.", person.answers, form)}
         numbers = [ticket.number for ticket in access.registration.seats]
-        for index, editable in enumerate(_editable_tickets(access)):
-            ticket_index = numbers.index(editable.number)
-            attendee = person.attendees[ticket_index] if ticket_index < len(person.attendees) else None
-            answers = person.seat_answers[ticket_index] if ticket_index < len(person.seat_answers) else None
-            fields[f"s{index}.key"] = str(editable.number)
-            fields[f"s{index}.attendee"] = attendee.name if attendee else ""
-            fields |= answers_to_fields(f"s{index}.q.", answers or {}, form)
+        # The form numbers only the editable tickets, whereas the stored lists cover all tickets.
+        for form_index, editable in enumerate(_editable_tickets(access)):
+            stored_index = numbers.index(editable.number)
+            attendee = person.attendees[stored_index] if stored_index < len(person.attendees) else None
+            answers = person.seat_answers[stored_index] if stored_index < len(person.seat_answers) else None
+            fields[f"s{form_index}.key"] = str(editable.number)
+            fields[f"s{form_index}.attendee"] = attendee.name if attendee else ""
+            fields |= answers_to_fields(f"s{form_index}.q.", answers or {}, form)
         return fields
 
     def _render(
@@ -220,6 +223,7 @@ def _with_selected_choices(event: Event, fields: Mapping[str, str]) -> Event:
     """Return a copy of the event whose form includes the choices selected in `fields`, even if they are no
     longer offered.
     """
+    # A single choice is a field's value. A checkbox has its choice at the end of the field's name.
     selected = {*fields.values(), *(name.rpartition(".")[2] for name in fields)}
     return replace(event, spec=replace(event.spec, form=event.spec.form.with_former_choices(selected)))
 
@@ -252,6 +256,7 @@ def _build_change_body(
             for question in questions
             if question.key not in skipped
             and submitted[question.key] != stored[question.key]
+            # An empty field clears the answer only if the form was able to show that answer.
             and (submitted[question.key] or can_display_answer(question, stored[question.key]))
         }
 

@@ -1,8 +1,10 @@
-"""Lets a contact or attendee change their e-mail address, on pages and through the API.
+"""Lets the person who placed an order (its contact) or a guest change their e-mail address.
 
-A confirmation link is mailed to the new address. The link contains that address, encrypted, so nothing is
-stored until it is confirmed. The old address is then notified without revealing the new one, because it may
-belong to a stranger.
+Suppose Ada mistyped her address. She enters the right one, and a confirmation link is mailed to it. The
+link's token (`proof` in URLs) contains that address, encrypted, so nothing is stored until she confirms.
+
+Confirming increments the `holder` version that order links are signed with, so Ada gets a new link and the
+old one stops working. The old address may be a stranger's, so it is notified without revealing the new one.
 """
 
 from __future__ import annotations
@@ -150,7 +152,7 @@ class AddressProofs:
         self._secret_key = secret_key
 
     def encrypt(self, value: _ConfirmationToken | _SentMail, owner: str, purpose: str) -> str:
-        """Encrypt the value for use in a URL."""
+        """Encrypt the value for use in a URL. Decrypting requires the same `owner` and `purpose`."""
         nonce = self._random_bytes.token(NONCE_BYTES)
         return encrypt_token(value, self._secret_key, nonce, owner, purpose)
 
@@ -160,7 +162,7 @@ class AddressProofs:
 
     async def resolve(self, request: HttpRequest) -> tuple[_ConfirmationToken, Registration, CachedEvent]:
         """Resolve the confirmation link in the path. Raises `Problem` address_link_over."""
-        token = self.decrypt(request.params["proof"], _token_decoder, _PURPOSE, _PURPOSE)
+        token = self.decrypt(request.params["proof"], _token_decoder, owner=_PURPOSE, purpose=_PURPOSE)
         if token is None:
             raise Problem("address_link_over")
         registration = await self._reads.find(lambda: self._queries.registration(token.registration))
@@ -171,7 +173,9 @@ class AddressProofs:
         target = _change_target(token, registration)
         if target is None:
             raise Problem("address_link_over")
-        # The link is valid if the holder is unchanged, or if its own confirmation was the only change.
+        # The link stays valid after its own confirmation, so that a second click works. That state has the
+        # next holder version and the new address's hash (`person`). Any other holder version invalidates the
+        # link.
         next_version = version_after(token.holder, target.holder_skips)
         state_after_confirmation = (
             next_version,
@@ -332,14 +336,15 @@ class EmailChangeOperations:
         )
         if wait_s:
             raise Problem("too_many_requests").retry_after(wait_s)
+        # Without an API key, mails per address are limited, so that nobody can flood a stranger's inbox.
         if request.key is None and not await self._submitter.mail_limit.admit(
             Allowance.ADDRESSES, email, deduplication_key or self._ports.entropy.token(8).hex()
         ):
             raise Problem("too_many_mails")
         # Add an hour, because the current time is rounded down.
         until_h = self._ports.clock.now_ms() // _HOUR_MS + limits.ADDRESS_LINK_H + 1
-        holder = access.holder or registration.holder
-        token = _ConfirmationToken(registration.id, holder, email, until_h, access.seat or 0)
+        holder_version = access.holder or registration.holder
+        token = _ConfirmationToken(registration.id, holder_version, email, until_h, access.seat or 0)
         language = await self._mailer.language(person.locale, event.spec, event.organizer, event.id)
         url = self._links.file(f"/a/{self._proofs.encrypt(token, _PURPOSE, _PURPOSE)}?lang={language}")
         mail = AddressConfirmationMail(
@@ -357,11 +362,11 @@ class EmailChangeOperations:
         target = _change_target(token, registration)
         return None if target is None or target.holder == token.holder else self._link(token, target.holder)
 
-    def _link(self, token: _ConfirmationToken, holder: int) -> str:
+    def _link(self, token: _ConfirmationToken, holder_version: int) -> str:
         """The link to the registration or the single ticket, for this holder version."""
         if token.seat:
-            return self._links.signer.ticket_link(token.registration, token.seat, holder)
-        return self._links.signer.link(token.registration, holder)
+            return self._links.signer.ticket_link(token.registration, token.seat, holder_version)
+        return self._links.signer.link(token.registration, holder_version)
 
     async def _confirm(
         self,
@@ -374,8 +379,8 @@ class EmailChangeOperations:
         new_link = self._link_if_confirmed(token, registration)
         if new_link is not None:
             return new_link
-        old_contact = await self._person(registration, token.seat)
-        if same_email(old_contact.email, token.email):
+        person_before = await self._person(registration, token.seat)
+        if same_email(person_before.email, token.email):
             return self._link(token, token.holder)
         request_identity = RequestIdentity(
             "POST /a/{proof}", token.registration, request.params["proof"][:256], False, Actor.REGISTRANT
@@ -402,13 +407,15 @@ class EmailChangeOperations:
         if isinstance(outcome, DecidedCommand) and outcome.decision.outcome is not Outcome.ACCEPTED:
             raise self._submitter.refusal_problem(request, outcome)
         await self._notify_old_address(
-            cached_event.event, old_contact, for_all=await self._applies_to_booking(registration, token.seat)
+            cached_event.event,
+            person_before,
+            for_all=await self._applies_to_booking(registration, token.seat),
         )
         # The new link needs the holder version that follows the token's.
-        holder = await following_holder(
+        new_holder_version = await following_holder(
             self._ports.queries, registration.event, registration.id, token.seat, token.holder
         )
-        return self._link(token, holder)
+        return self._link(token, new_holder_version)
 
     async def _applies_to_booking(self, registration: Registration, ticket_number: int | None) -> bool:
         """Whether the change also applies to other occurrences of the same booking."""
@@ -482,6 +489,7 @@ class EmailChangeOperations:
             path=f"/a/{request.params['proof']}?lang={language}",
             email=token.email,
             for_all=await self._applies_to_booking(registration, token.seat),
+            # Whether the order has guests who get their own mails.
             friends=not token.seat and any(ticket.box for ticket in registration.mailed_tickets()),
             problem=None if problem is None else problem.body(language, request.trace_id),
         )

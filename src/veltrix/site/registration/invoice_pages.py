@@ -56,6 +56,7 @@ class InvoicePages:
         values, access = await self._pages.read_registration_form(request)
         buyer = Buyer(**{name: value for name in BUYER_FIELDS if (value := values.get(name, "").strip())})
 
+        # `write` calls this with the registration that stores the invoice, since a bill may span several.
         async def submit(billing: RegistrationAccess, command: IssueInvoice) -> HttpResponse:
             identity = self._pages.request(billing, "invoice", values)
             content = msgspec.json.encode(buyer)
@@ -96,7 +97,7 @@ class InvoicePart:
         ):
             return None
         try:
-            details = await invoices.details.load(access.cached_event.event.organizer)
+            invoicing_settings = await invoices.details.load(access.cached_event.event.organizer)
         except Problem:
             return None
         bill = next(iter(await invoices.bills_for(access, key=None)), None)
@@ -106,13 +107,13 @@ class InvoicePart:
         invoice_texts = await invoices.current_texts(bill)
         invoice = bill.invoice
         is_outdated = bill.is_outdated()
-        part = {
+        dialog = {
             "t": texts(language, "invoices")["page"],  # the translated texts
-            "receipt": details.receipts,
+            "receipt": invoicing_settings.receipts,
             "is_test_mode": await invoices.uses_test_money(access),
             # An invoice was requested at checkout, and is not issued yet.
             "is_wished": bill.has_pending_request,
-            "is_unpaid": details.receipts and bill.is_unpaid,
+            "is_unpaid": invoicing_settings.receipts and bill.is_unpaid,
             "written": issued,  # (document, content) pairs
             "outdated": invoice if is_outdated else None,
             # The current invoice, if it was paid in full after it was issued.
@@ -128,19 +129,19 @@ class InvoicePart:
             "wants_form": "edit" in lenient_query(request.scope) or request.method == "POST" or not issued,
             "may_ask": await invoices.buyer_may_request(access, bill),
             "is_too_late": invoices.is_too_late(bill),
-            "fields": _text_fields(details.buyer_form, invoice_texts),
+            "fields": _text_fields(invoicing_settings.buyer_form, invoice_texts),
             # The buyer's details with which the form is prefilled.
-            "known": InvoiceParty("", country=details.country)
+            "known": InvoiceParty("", country=invoicing_settings.country)
             if invoice_texts is None
             else invoice_texts.buyer,
             "countries": partial(country_options, language),
             # The address fields that the buyer must fill in.
             "needed": ADDRESS_FIELDS if await invoices.needs_address(bill) else (),
         }
-        if part["is_test_mode"] and not issued:
+        if dialog["is_test_mode"] and not issued:
             return None
         visible_keys = ("written", "may_ask", "is_wished", "is_unpaid", "is_too_late")
-        return part if any(part[name] for name in visible_keys) else None
+        return dialog if any(dialog[name] for name in visible_keys) else None
 
 
 def _text_fields(form: BuyerForm, invoice_texts: InvoiceTexts | None) -> list[str]:
