@@ -1,11 +1,12 @@
 """Changes names, addresses, answers and metadata of a registration: PATCH /v1/registrations/{ref}.
 
-Personal data is one encrypted payload (the `box` field), so a change decrypts it, merges the patch and
-submits the whole payload under a new key. A corrected contact address is submitted as a `Transfer`, which
-invalidates the link and tickets sent to the wrong address, and the links of unclaimed tickets.
+Personal data is stored as an encrypted `Person`, so a change decrypts it, merges the patch, and submits the
+whole result under a new key. Suppose that Ada registers herself and Bob, giving his e-mail address:
 
-The contact is the person who registered. A guest is an attendee with their own address and payload. In
-fields, `seats` are tickets and `seat` is a ticket number.
+- Ada is the contact. Her secret link (`access.link`) lets her change the registration's data.
+- Bob is a guest, whose data is encrypted separately. His link covers only his ticket (`access.seat`).
+- The organizer needs no link, and alone may correct Ada's address. That is submitted as a `Transfer` to the
+  right address, which invalidates the links and tickets that went to the wrong one.
 """
 
 from __future__ import annotations
@@ -224,6 +225,7 @@ class CorrectionOperations:
         (decrypted,) = await decrypt_registrations(self._vault, [access.registration])
         if (
             access.link is not None
+            # The organizer approved these particular people, so only the organizer may replace them.
             and access.registration.approved
             and _replaces_a_name(body, access, decrypted)
         ):
@@ -234,21 +236,25 @@ class CorrectionOperations:
         if decrypted.person is None:
             raise Problem("person_erased")
         form = access.cached_event.event.spec.form
-        version = decrypted.form_version
+        form_version = decrypted.form_version
         old_person = decrypted.person
         answers_changed = (
             body.form_version is not None or body.answers or any(change.answers for change in body.seats)
         )
+        # Answers stay with the form version that they were given for, unless the client names another or the
+        # event no longer accepts it.
         if answers_changed:
-            version = body.form_version or (version if version >= form.min_version else form.version)
-            if version == form.version != decrypted.form_version:
+            form_version = body.form_version or (
+                form_version if form_version >= form.min_version else form.version
+            )
+            if form_version == form.version != decrypted.form_version:
                 old_person = _drop_obsolete_answers(old_person, form)
-        person = self._apply_changes(body, old_person, access, version if answers_changed else None)
+        person = self._apply_changes(body, old_person, access, form_version if answers_changed else None)
         if not same_email(person.email, old_person.email):
-            return await self._build_correction(person, version, access, request)
-        payload = await self._encrypt(person, version, access, request)
+            return await self._build_correction(person, form_version, access, request)
+        payload = await self._encrypt(person, form_version, access, request)
         # Without changed answers, the form version cannot be outdated.
-        checked_version = version if answers_changed else form.version
+        checked_version = form_version if answers_changed else form.version
         return ChangeAnswers(access.registration.id, access.registration.person, payload, checked_version)
 
     async def _accept_answers(
@@ -265,7 +271,7 @@ class CorrectionOperations:
         return await self._files.attach(event, command_id, body, readable_files)
 
     async def _build_correction(
-        self, person: Person, version: int, access: RegistrationAccess, request: RequestIdentity
+        self, person: Person, form_version: int, access: RegistrationAccess, request: RequestIdentity
     ) -> Transfer:
         """Build the command that corrects the contact's address.
 
@@ -280,7 +286,7 @@ class CorrectionOperations:
         return Transfer(
             access.registration.id,
             access.cached_event.hashes.person(canonical_email(person.email) or ""),
-            await self._encrypt(person, version, access, request),
+            await self._encrypt(person, form_version, access, request),
             corrects=True,
             follows=in_any_status or UNSET,
             mailbox=mailbox if access.registration.entry else UNSET,
@@ -338,8 +344,7 @@ class CorrectionOperations:
         request: RequestIdentity,
         old_person: Person | None,
     ) -> ChangeAnswers:
-        """Build the command for a change through the link of a single ticket, which affects only its
-        attendee's data."""
+        """Build the command with which a guest changes their data, or claims a ticket (no `old_person`)."""
         cached_event = access.cached_event
         ticket_number = access.seat or 0
         is_claiming = access.is_unclaimed
@@ -375,6 +380,7 @@ class CorrectionOperations:
             answers = _answers_to_validate(
                 form, QuestionScope.SEAT, new_person.answers, old_person.answers, ticket_types
             )
+            # Validate as an order with one ticket, and keep only that ticket's faults.
             form_faults = check_answers(form_with_old_choices, {}, [answers], [ticket_types])
             faults += [
                 fault._replace(field=fault.field.removeprefix("/seats/0"))
@@ -405,22 +411,22 @@ class CorrectionOperations:
             raise invalid_body(FieldFault("/email", "email_same"))
         await self._submitter.gateway.require_rules(cached_event.partition, Since.GUEST_ADDRESSES)
         new_person = msgspec.structs.replace(old_person, email=cleaned_email(email))
-        version = cached_event.event.spec.form.version
-        payload = await self._encrypt(new_person, version, access, request)
+        form_version = cached_event.event.spec.form.version
+        payload = await self._encrypt(new_person, form_version, access, request)
         ticket = next(candidate for candidate in access.registration.seats if candidate.number == number)
         person_hash = cached_event.hashes.person(canonical_email(new_person.email) or "")
-        change = ChangeAnswers(access.registration.id, person_hash, payload, version)
+        change = ChangeAnswers(access.registration.id, person_hash, payload, form_version)
         return replace(access, holder=ticket.holder, seat=number), change
 
     def _now(self) -> str:
         return format_timestamp(self._clock.now_ms())
 
     def _apply_changes(
-        self, body: ChangeBody, old_person: Person, access: RegistrationAccess, version: int | None
+        self, body: ChangeBody, old_person: Person, access: RegistrationAccess, form_version: int | None
     ) -> Person:
         """Return the validated personal data after the change, or raise `Problem`.
 
-        `version` is the form version, or None if no answer changed.
+        `form_version` is None if no answer changed. Only the current form is available for validation.
         """
         registration = access.registration
         form = access.cached_event.event.spec.form
@@ -454,11 +460,11 @@ class CorrectionOperations:
             faults += self._change_ticket(f"/seats/{index}", change, access, attendees, ticket_answers)
         new_person.attendees = attendees if any(attendees) else []
         new_person.seat_answers = ticket_answers if any(ticket_answers) else []
-        record_permissions(new_person, form, version or form.version, self._now())
+        record_permissions(new_person, form, form_version or form.version, self._now())
         faults += check_texts("/answers", new_person.answers)
         faults += check_texts("/metadata", new_person.metadata)
         faults += _check_size(new_person)
-        if version == form.version:
+        if form_version == form.version:
             form = form.with_former_choices(chosen_keys([old_person.answers, *old_person.seat_answers]))
             faults += _check_form(form, registration, body, old_person, new_person.answers, ticket_answers)
         if faults:
@@ -473,9 +479,7 @@ class CorrectionOperations:
         attendees: list[Attendee | None],
         answers: list[dict[str, FormAnswer] | None],
     ) -> list[FieldFault]:
-        """Apply one ticket's change to `attendees` and `answers` in place, and return its validation
-        errors.
-        """
+        """Apply one ticket's change to `attendees` and `answers` in place, and return its faults."""
         registration = access.registration
         form = access.cached_event.event.spec.form
         indexes = [index for index, ticket in enumerate(registration.seats) if ticket.number == change.number]
@@ -533,19 +537,20 @@ def _replaces_a_name(body: ChangeBody, access: RegistrationAccess, data: Persona
     attendees = dict(
         zip((ticket.number for ticket in tickets), contact.attendees if contact else (), strict=False)
     )
-    names: dict[int | None, str] = {
+    # Names are keyed by ticket number, and the contact's by None. The first ticket defaults to the contact.
+    old_names: dict[int | None, str] = {
         number: person.name
         for people in (attendees, data.seats)
         for number, person in people.items()
         if person
     }
     if contact is not None:
-        names = {None: contact.name, tickets[0].number: contact.name} | names
+        old_names = {None: contact.name, tickets[0].number: contact.name} | old_names
     new_names = {} if body.contact is None or body.contact.name is None else {access.seat: body.contact.name}
     for change in body.seats:
         if change.attendee is not UNSET:
-            new_names[change.number] = change.attendee.name if change.attendee else names.get(None, "")
-    return any(name.strip() != names[number] for number, name in new_names.items() if number in names)
+            new_names[change.number] = change.attendee.name if change.attendee else old_names.get(None, "")
+    return any(name.strip() != old_names[number] for number, name in new_names.items() if number in old_names)
 
 
 def _drop_obsolete_answers(person: Person, form: Form) -> Person:
@@ -601,8 +606,10 @@ def _check_form(
     old_ticket_answers = _pad_with_none(old_person.seat_answers, len(registration.seats))
     ticket_answers: list[dict[str, FormAnswer]] = []
     ticket_types = []
+    # The keys of the changed answers, by the JSON path of their ticket; "" is the registration itself.
     changed_keys = {"": [*body.answers]}
     for index, ticket in enumerate(registration.seats):
+        # Skip add-ons, and guests, whose answers are in their own encrypted data (`box`).
         if ticket.active and ticket.box is None and ticket.addon is UNSET:
             changed_keys[f"/seats/{len(ticket_answers)}"] = [
                 key for change in body.seats if change.number == ticket.number for key in change.answers

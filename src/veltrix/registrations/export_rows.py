@@ -1,7 +1,8 @@
 """Builds the rows of the `readable` export, a workbook with headings and values in the reader's language.
 
-In API names, `seat` means a ticket (`SeatRow` is one ticket), `category` a ticket type and `spot` a reserved
-seat. The "place" columns hold a ticket's time slot, its reserved seat and an add-on's parent ticket.
+A row shows either a registration ("Ada, 2 x Regular, Confirmed") or one ticket with its add-ons. Each column
+is paired with a function that takes its cell from a `_Row`. The inputs are API objects, in which a ticket is
+called a `SeatRow` or `SeatOut`.
 """
 
 from __future__ import annotations
@@ -49,7 +50,10 @@ _CellGetter = Callable[[_Row], Any]
 
 
 def place_columns(spec: EventSpec) -> list[str]:
-    """Return the columns, besides the ticket type, that an import needs to restore the event's tickets."""
+    """Return the columns, besides the ticket type, that an import needs to restore the event's tickets.
+
+    They hold a ticket's time slot, its reserved seat (`spot`), and the ticket that an add-on belongs to.
+    """
     has_addons = any(ticket_type.addon_to is not None for ticket_type in spec.categories)
     used = {"slot": spec.slot_rows, "spot": spec.hall, "addon_to": has_addons}
     return [name for name, is_used in used.items() if is_used]
@@ -81,10 +85,10 @@ class ReadableRows:
         self._title = cache(lambda kind: sanitize_multiline(ticket_kind_label(spec, kind, fmt)))
         standard_columns = self._ticket_columns() if self._by_ticket else self._registration_columns()
         headings = self._texts["export"]
-        cells = [
+        columns_with_getters = [
             *(
-                (Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name]), cell)
-                for name, cell in standard_columns
+                (Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name]), get_cell)
+                for name, get_cell in standard_columns
             ),
             *map(self._answer_column, self._questions()),
             *map(_day_column, spec.scheduled_days() if self._by_ticket else ()),
@@ -93,33 +97,44 @@ class ReadableRows:
                 for key in metadata_keys
             ),
             *(
-                (Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name]), cell)
-                for name, cell in _TRAILING_COLUMNS.items()
+                (Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name]), get_cell)
+                for name, get_cell in _TRAILING_COLUMNS.items()
             ),
         ]
         # The readable labels include dates and counts, which an import cannot parse. So add columns with the
         # raw keys of ticket types and places. A place column uses its field name as its heading.
         if places := place_columns(spec):
-            cells += [_key_column(heading="categories", name="category"), *map(_key_column, places, places)]
-        self._cells = [cell for _, cell in cells]
+            columns_with_getters += [
+                _key_column(heading="categories", name="category"),
+                *map(_key_column, places, places),
+            ]
+        self._cell_getters = [get_cell for _, get_cell in columns_with_getters]
         self.sheet_spec = SheetSpec(
-            [column for column, _ in cells], spec.time_zone, currency=spec.categories[0].currency
+            [column for column, _ in columns_with_getters],
+            spec.time_zone,
+            currency=spec.categories[0].currency,
         )
 
     def rows(
         self, registration: RegistrationOut, tickets: Sequence[SeatRow], *, called_off: bool
     ) -> Iterator[list[Any]]:
-        """Yield the rows of a registration, without tickets that were cancelled individually."""
-        active = [item for item in tickets if item.status == "active"] or (
+        """Yield the rows of a registration. `called_off` means that the event is cancelled.
+
+        Cancelled tickets are left out, unless the whole registration has ended and has no others to show.
+        """
+        shown_tickets = [item for item in tickets if item.status == "active"] or (
             list(tickets) if registration.status in _ENDED_STATUSES else []
         )
         if not self._by_ticket:
-            yield [cell(_Row(registration, active, called_off)) for cell in self._cells]
+            yield [get_cell(_Row(registration, shown_tickets, called_off)) for get_cell in self._cell_getters]
             return
-        for ticket in active:
+        for ticket in shown_tickets:
             if ticket.addon_to is None:
-                addons = [item for item in active if item.addon_to == ticket.number]
-                yield [cell(_Row(registration, (ticket, *addons), called_off)) for cell in self._cells]
+                addons = [item for item in shown_tickets if item.addon_to == ticket.number]
+                yield [
+                    get_cell(_Row(registration, (ticket, *addons), called_off))
+                    for get_cell in self._cell_getters
+                ]
 
     def _questions(self) -> list[Question]:
         questions = self._spec.form.questions
@@ -137,10 +152,10 @@ class ReadableRows:
             yield "spots", self._format_seats
         yield "status", self._format_status
         if self._spec.payment is not None:
-            yield "total", _balance_cell(lambda payment: payment.total_minor)
-            yield "paid", _balance_cell(lambda payment: payment.paid_minor)
-            yield "due", _balance_cell(lambda payment: payment.due_minor)
-            yield "reference", _balance_cell(lambda payment: payment.reference)
+            yield "total", _balance_cell(lambda balance: balance.total_minor)
+            yield "paid", _balance_cell(lambda balance: balance.paid_minor)
+            yield "due", _balance_cell(lambda balance: balance.due_minor)
+            yield "reference", _balance_cell(lambda balance: balance.reference)
             yield "payments", _balance_cell(self._format_payments)
 
     def _ticket_columns(self) -> Iterator[tuple[str, _CellGetter]]:
@@ -153,7 +168,7 @@ class ReadableRows:
         yield "status", self._format_status
         yield "price", lambda row: sum(ticket.amount_minor for ticket in row.tickets)
         if self._spec.payment is not None:
-            yield "reference", _balance_cell(lambda payment: payment.reference)
+            yield "reference", _balance_cell(lambda balance: balance.reference)
         yield "checked_in", lambda row: row.ticket.checked_in_at
         yield "code", lambda row: row.ticket.ticket
         yield "contact_name", lambda row: row.ticket.contact_name
@@ -179,12 +194,12 @@ class ReadableRows:
     def _format_seats(self, row: _Row) -> str:
         return reserved_seats_label([ticket.spot for ticket in row.tickets if ticket.spot], self._language)
 
-    def _format_payments(self, payment: BalanceOut) -> str:
+    def _format_payments(self, balance: BalanceOut) -> str:
         """Return the amount and source of each payment."""
         sources = self._texts["export"]["sources"]
         return ", ".join(
-            f"{amount(money.amount_minor, payment.currency, self._language)} {sources[money.source]}"
-            for money in payment.money or []
+            f"{amount(received.amount_minor, balance.currency, self._language)} {sources[received.source]}"
+            for received in balance.money or []
         )
 
     def _answer_column(self, question: Question) -> tuple[Column, _CellGetter]:
@@ -207,6 +222,7 @@ _TRAILING_COLUMNS: Final[dict[str, _CellGetter]] = {
 
 
 def _day_column(day: Day) -> tuple[Column, _CellGetter]:
+    """Return the column with each ticket's check-in time on one day of a multi-day event."""
     column = Column(f"days.{day.key}", ColumnType.TIME, day.starts_local[:16].replace("T", " "))
     return column, lambda row: (row.ticket.days or {}).get(day.key)
 
@@ -220,4 +236,5 @@ def _metadata_cell(key: str) -> _CellGetter:
 
 
 def _balance_cell(value: Callable[[BalanceOut], Any]) -> _CellGetter:
+    """Wrap a getter for the registration's balance (its `payment` field), which may be absent."""
     return lambda row: value(row.registration.payment) if row.registration.payment else None

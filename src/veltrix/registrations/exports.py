@@ -50,6 +50,8 @@ _PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
 _NDJSON: Final = b"application/x-ndjson"
 _CSV: Final = b"text/csv; charset=utf-8"
 _BYTE_ORDER_MARK: Final = "\ufeff"
+# "excel" is CSV adapted to spreadsheet programs. "readable" is a workbook with translated headings and
+# values.
 _FORMATS: Final = ("ndjson", "csv", "excel", "xlsx", "readable")
 _WORKBOOK_FORMATS: Final = ("xlsx", "readable")
 _ROW_UNITS: Final = ("registration", "seat")
@@ -139,11 +141,11 @@ class RegistrationExports:
             return StreamingResponse(
                 lambda: self._json_lines(cached_event, self.pages(row_filter), by), _NDJSON, headers
             )
-        columns, questions = _columns(cached_event, by, metadata_keys)
+        columns, question_keys = _columns(cached_event, by, metadata_keys)
         return StreamingResponse(
             lambda: self._csv_lines(
                 columns,
-                self._cell_pages(cached_event, self.pages(row_filter), by, questions, metadata_keys),
+                self._cell_pages(cached_event, self.pages(row_filter), by, question_keys, metadata_keys),
                 file_format == "excel",
             ),
             _CSV,
@@ -154,7 +156,7 @@ class RegistrationExports:
         """Return the metadata keys of the event's registrations, the most frequent first. Waits until the
         search index has loaded the event."""
         while True:
-            totals = await self._people.totals(event)
+            totals = await self._people.totals(event)  # waits briefly while the index is loading
             if totals.complete:
                 return list(totals.metadata)[: limits.METADATA_COLUMNS_MAX]
 
@@ -173,8 +175,8 @@ class RegistrationExports:
                 yield line
             return
         if file_format not in _WORKBOOK_FORMATS:
-            columns, questions = _columns(cached_event, by, metadata_keys)
-            values = self._cell_pages(cached_event, pages, by, questions, metadata_keys)
+            columns, question_keys = _columns(cached_event, by, metadata_keys)
+            values = self._cell_pages(cached_event, pages, by, question_keys, metadata_keys)
             async for line in self._csv_lines(columns, values, file_format == "excel"):
                 yield line
             return
@@ -198,10 +200,10 @@ class RegistrationExports:
         if file_format == "readable":
             readable = ReadableRows(spec, by, metadata_keys, language_of(language))
             return xlsx_export.Sheet(readable.sheet_spec, self.readable_pages(cached_event, pages, readable))
-        columns, questions = _columns(cached_event, by, metadata_keys)
+        columns, question_keys = _columns(cached_event, by, metadata_keys)
         sheet_spec = xlsx_export.export_sheet_spec(columns, spec.time_zone)
         return xlsx_export.Sheet(
-            sheet_spec, self._cell_pages(cached_event, pages, by, questions, metadata_keys)
+            sheet_spec, self._cell_pages(cached_event, pages, by, question_keys, metadata_keys)
         )
 
     async def readable_pages(
@@ -236,20 +238,20 @@ class RegistrationExports:
         cached_event: CachedEvent,
         pages: RegistrationBatches,
         by: str,
-        questions: list[str],
+        question_keys: list[str],
         metadata_keys: list[str],
     ) -> AsyncIterator[list[list[Any]]]:
-        """Yield pages of rows, each a list of cells."""
+        """Yield pages of rows, each a list of cells in the order of `_columns`."""
         spec = cached_event.event.spec
-        days = [day.key for day in spec.scheduled_days()]
-        places = _place_columns(spec, by)
+        day_keys = [day.key for day in spec.scheduled_days()]
+        place_column_names = _place_columns(spec, by)
         async for rows in self.rows.build_pages(cached_event, pages, by):
             yield [
                 [
                     *_standard_cells(row),
-                    *_extra_cells(row, questions, metadata_keys, days),
+                    *_extra_cells(row, question_keys, metadata_keys, day_keys),
                     *_draw_cells(row, spec),
-                    *(_place_of(row, name) or None for name in places),
+                    *(_place_of(row, name) or None for name in place_column_names),
                 ]
                 for row in rows
             ]
@@ -258,6 +260,7 @@ class RegistrationExports:
     async def _csv_lines(
         columns: list[str], pages: AsyncIterator[list[list[Any]]], for_spreadsheets: bool
     ) -> AsyncGenerator[bytes, None]:
+        # The byte order mark makes Excel read UTF-8, and `keep_digits` preserves leading zeros.
         yield ((_BYTE_ORDER_MARK if for_spreadsheets else "") + csv_line(columns)).encode()
         async for rows in pages:
             yield "".join([csv_line(row, keep_digits=for_spreadsheets) for row in rows]).encode()
@@ -265,16 +268,16 @@ class RegistrationExports:
 
 def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tuple[list[str], list[str]]:
     """Return the column names, and the keys of the questions among them."""
-    questions = [
+    question_keys = [
         question.key
         for question in cached_event.event.spec.form.questions
         if by == "seat" or question.scope is QuestionScope.REGISTRATION
     ]
     standard = REGISTRATION_COLUMNS if by == "registration" else TICKET_COLUMNS
-    extra = (*(f"answers.{key}" for key in questions), *(f"metadata.{key}" for key in metadata_keys))
-    days = (f"{DAY_PREFIX}{day.key}" for day in cached_event.event.spec.scheduled_days())
-    draw = () if cached_event.event.spec.draw is None else DRAW_COLUMNS
-    trailing_columns = (*MONEY_COLUMNS, *draw) if by == "registration" else days
+    extra = (*(f"answers.{key}" for key in question_keys), *(f"metadata.{key}" for key in metadata_keys))
+    check_in_columns = (f"{DAY_PREFIX}{day.key}" for day in cached_event.event.spec.scheduled_days())
+    draw_columns = () if cached_event.event.spec.draw is None else DRAW_COLUMNS
+    trailing_columns = (*MONEY_COLUMNS, *draw_columns) if by == "registration" else check_in_columns
     return [
         *standard,
         *extra,
@@ -282,7 +285,7 @@ def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tu
         "tags",
         *trailing_columns,
         *_place_columns(cached_event.event.spec, by),
-    ], questions
+    ], question_keys
 
 
 def _place_columns(spec: EventSpec, by: str) -> list[str]:
@@ -294,21 +297,21 @@ def _place_columns(spec: EventSpec, by: str) -> list[str]:
 
 
 def _place_of(row: RegistrationOut | SeatRow, name: str) -> Any:
+    """Return the cell for one of `_place_columns`. A registration's cell lists all its active tickets."""
     if isinstance(row, SeatRow):
         return getattr(row, name)
     return place_cell(name, [ticket for ticket in row.seats if ticket.status == "active"])
 
 
 def _draw_cells(row: RegistrationOut | SeatRow, spec: EventSpec) -> list[Any]:
-    """Return a registration's entry id and rank in the event's ticket draw, or no cells if they do not
-    apply.
-    """
+    """Return a registration's entry id and drawn rank, if the event gives out tickets by lottery."""
     if spec.draw is None or isinstance(row, SeatRow):
         return []
     return [row.entry.id, row.entry.place] if row.entry and row.entry.listed else [None, None]
 
 
 def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:
+    """Return the cells for `TICKET_COLUMNS` or `REGISTRATION_COLUMNS`."""
     if isinstance(row, SeatRow):
         return [getattr(row, column) for column in TICKET_COLUMNS]
     contact = row.contact or None
@@ -324,12 +327,12 @@ def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:
 
 
 def _extra_cells(
-    row: RegistrationOut | SeatRow, questions: list[str], metadata_keys: list[str], days: list[str]
+    row: RegistrationOut | SeatRow, question_keys: list[str], metadata_keys: list[str], day_keys: list[str]
 ) -> Iterable[Any]:
-    """Yield the cells after the standard columns: answers, metadata, note, tags, and amounts or days."""
+    """Yield the answers, metadata, note and tags, then a registration's amounts or a ticket's check-ins."""
     answers = row.answers or {}
     metadata = row.metadata or {}
-    for question in questions:
+    for question in question_keys:
         answer = answers.get(question)
         yield ", ".join(answer) if isinstance(answer, list) else answer
     yield from map(metadata.get, metadata_keys)
@@ -338,4 +341,4 @@ def _extra_cells(
     if isinstance(row, RegistrationOut):
         yield from (getattr(row.payment or None, column, None) for column in MONEY_COLUMNS)
     else:
-        yield from map((row.days or {}).get, days)
+        yield from map((row.days or {}).get, day_keys)

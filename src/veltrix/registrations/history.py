@@ -1,9 +1,12 @@
 """The timeline of a registration, for its organizer: GET /v1/registrations/{ref}/history.
 
-The timeline merges facts (committed state changes), audit log entries, mails and notes. The database has no
-index of facts by registration, so facts are found through the holder's commands and through the notices
-(mails and webhooks) that refer to them. The audit log names the organizer who sent a command; other actors
-are read from the command log.
+A timeline might read: Ada registered, a confirmation was mailed, Grace recorded a payment of €30. No such
+list is stored, so it is merged from facts (the stored results of commands), the audit log of organizers'
+requests, mails and notes. The helpers return (time in ms, `HistoryEntry`) pairs for sorting.
+
+The database has no index of facts by registration, so facts are found through the holder's commands, and
+through the notices (mails and webhooks) that they caused. The audit log names the organizer who sent a
+command; other senders are read from the command log.
 """
 
 from __future__ import annotations
@@ -222,7 +225,7 @@ class HistoryOperations:
             organizer, limits.HISTORY_MAX_ROWS, about=registration.id
         )
         notes = await self._notes.changes(organizer, registration.id)
-        accounts = await self._refund_accounts.history(organizer, registration)
+        refund_accounts = await self._refund_accounts.history(organizer, registration)
         # The sort is stable: entries with the same timestamp must already be in order, the newest first.
         timeline = [
             *reversed(
@@ -238,7 +241,7 @@ class HistoryOperations:
                 if not _is_hidden_notice(delivery, registration, event)
             ),
             *(_note_entry(note) for note in notes if not note.erased),
-            *(_account_entry(at_ms, entered) for at_ms, entered in accounts if entered.paid_from),
+            *(_account_entry(at_ms, entered) for at_ms, entered in refund_accounts if entered.paid_from),
         ]
         timeline.sort(key=lambda timed: timed[0], reverse=True)
         return History([entry for _, entry in timeline[: limits.HISTORY_MAX_ROWS]])
@@ -259,18 +262,21 @@ class HistoryOperations:
         for partition, seq in positions - facts.keys():
             if partition is not None and seq > 0:
                 # Read the single fact with the sequence number `seq`.
-                for fact in await queries.facts(partition, seq - 1, 1):
-                    if fact.fact.registration is not None and fact.fact.registration.id == registration.id:
-                        facts[partition, fact.seq] = fact
+                for candidate in await queries.facts(partition, seq - 1, 1):
+                    if (
+                        candidate.fact.registration is not None
+                        and candidate.fact.registration.id == registration.id
+                    ):
+                        facts[partition, candidate.seq] = candidate
         return [facts[position] for position in sorted(facts)]
 
     async def _fact_entries(
-        self, facts: list[NumberedFact], audit_entries: Mapping[_LogPosition | None, AuditLogRecord]
+        self, facts: list[NumberedFact], audit_by_position: Mapping[_LogPosition | None, AuditLogRecord]
     ) -> list[tuple[int, HistoryEntry]]:
-        entries = []
+        timeline = []
         paid_before_minor = 0
-        actors = await asyncio.gather(*(self._find_actor(fact, audit_entries) for fact in facts))
-        for numbered, (by, name) in zip(facts, actors, strict=True):
+        actors = await asyncio.gather(*(self._find_actor(numbered, audit_by_position) for numbered in facts))
+        for numbered, (actor_kind, actor_name) in zip(facts, actors, strict=True):
             fact = numbered.fact
             registration = numbered.fact.registration
             assert registration is not None, "only facts about a registration are loaded"
@@ -280,7 +286,9 @@ class HistoryOperations:
             if fact.reason in _HIDDEN_REASONS:
                 continue
             kind = str(fact.reason) if fact.reason in _REASONS_SHOWN_AS_KIND else fact.kind.value
-            entry = HistoryEntry(time=format_timestamp(numbered.log_time_ms), kind=kind, by=by, name=name)
+            entry = HistoryEntry(
+                time=format_timestamp(numbered.log_time_ms), kind=kind, by=actor_kind, name=actor_name
+            )
             entry.reason = _money_reason(fact)
             if fact.seat is not None:
                 entry.seat = fact.seat
@@ -289,11 +297,11 @@ class HistoryOperations:
                     entry.category = tickets[fact.seat].category
             if amount_minor:
                 entry.amount_minor, entry.currency = amount_minor, registration.seats[0].currency
-            entries.append((numbered.log_time_ms, entry))
-        return entries
+            timeline.append((numbered.log_time_ms, entry))
+        return timeline
 
     async def _find_actor(
-        self, numbered: NumberedFact, audit_entries: Mapping[_LogPosition | None, AuditLogRecord]
+        self, numbered: NumberedFact, audit_by_position: Mapping[_LogPosition | None, AuditLogRecord]
     ) -> tuple[str | None, str | None]:
         """Return the kind of actor that caused a fact, and the name of the organizer's key or member. None if
         unknown."""
@@ -301,8 +309,8 @@ class HistoryOperations:
         position = (numbered.partition, numbered.offset)
         if fact.kind in _AUTOMATIC_FACTS or fact.reason in (CLOCK_CORRECTED, ERASURE):
             return Actor.SYSTEM.value, None
-        if position in audit_entries:
-            return Actor.ORGANIZER.value, audit_entries[position].name
+        if position in audit_by_position:
+            return Actor.ORGANIZER.value, audit_by_position[position].name
         try:
             # Read one record, without waiting.
             (record,) = await self._log.read(*position, max_records=1, wait_s=0)
@@ -312,13 +320,14 @@ class HistoryOperations:
 
 
 def _money_reason(fact: Fact) -> str | UnsetType:
-    """Return the reason to show for a money change.
+    """Return the reason to show for a change of money.
 
-    For `date_changed` facts, it is derived from their journal entries.
+    `DATE_CHANGED` marks both a rebooking and a payment or refund for several occurrences at once. The fact's
+    movements of money (`entries`) tell these apart.
     """
     if fact.reason != DATE_CHANGED or not fact.entries:
         return _MONEY_REASONS.get(fact.reason, UNSET)
-    kinds = {entry.kind for entry in fact.entries}
+    kinds = {movement.kind for movement in fact.entries}
     if EntryKind.MOVE in kinds:
         return DATE_CHANGED
     return next((reason for kind, reason in _REASON_BY_JOURNAL_ENTRY.items() if kind in kinds), UNSET)
@@ -336,11 +345,11 @@ def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
     reason = _money_reason(fact)
     if reason in (MONEY_KEPT, REFUND_DECIDED):
         pot = Pot.FEE if reason == MONEY_KEPT else Pot.OWED
-        return sum(entry.amount_minor for entry in fact.entries if entry.to_pot is pot)
+        return sum(movement.amount_minor for movement in fact.entries if movement.to_pot is pot)
     # The factor is 1 for incoming money, -1 for outgoing money, and 0 otherwise.
     return sum(
-        entry.amount_minor * ((entry.from_pot in _EXTERNAL_POTS) - (entry.to_pot in _EXTERNAL_POTS))
-        for entry in fact.entries
+        movement.amount_minor * ((movement.from_pot in _EXTERNAL_POTS) - (movement.to_pot in _EXTERNAL_POTS))
+        for movement in fact.entries
     )
 
 
@@ -348,21 +357,22 @@ def _audit_entries(
     audit_records: Iterable[Record[AuditLogRecord]], facts: Iterable[NumberedFact]
 ) -> Iterator[tuple[int, HistoryEntry]]:
     """Yield history entries for the audit records that no fact or note already covers."""
+    # The start of a refund is hidden as a fact, so the organizer's request is shown instead.
     covered = {(fact.partition, fact.offset) for fact in facts if fact.fact.reason != REFUND_PROGRESS}
     for record in audit_records:
-        audit_entry = record.value
+        audited_request = record.value
         at_ms = record.document.created_ms
-        if audit_entry.decision in covered or audit_entry.operation == "changeNote":
+        if audited_request.decision in covered or audited_request.operation == "changeNote":
             continue
-        scan_kind = _SCAN_FACTS.get(audit_entry.operation)
+        scan_kind = _SCAN_FACTS.get(audited_request.operation)
         history_entry = HistoryEntry(
             time=format_timestamp(at_ms),
             kind=scan_kind or REQUEST,
             by=Actor.ORGANIZER.value,
-            name=audit_entry.name,
+            name=audited_request.name,
         )
         if scan_kind is None:
-            history_entry.operation = audit_entry.operation
+            history_entry.operation = audited_request.operation
         yield at_ms, history_entry
 
 
@@ -391,7 +401,7 @@ def _is_hidden_notice(delivery: Delivery, registration: Registration, event: Eve
     notice = delivery.notice
     takes_place = event.status is not EventStatus.CANCELLED
     is_scheduled = delivery.status is NoticeStatus.PENDING
-    if notice.is_delayed_request:
+    if notice.is_delayed_request:  # asks for an online payment some minutes after the order
         is_due = takes_place and awaits_payment(registration)
         return delivery.detail == NOTHING_TO_PAY or (is_scheduled and not is_due)
     is_due = takes_place and has_days_to_pay(registration)
@@ -440,11 +450,11 @@ async def facts_about(queries: Queries, registration: Registration) -> list[Numb
     transfers back to previous holders."""
     facts = dict[int, NumberedFact]()
     holders = [registration.person]
-    for person in holders:
-        async for _, fact in history_of(queries, registration.event, person):
-            if fact and fact.fact.registration and fact.fact.registration.id == registration.id:
-                facts[fact.seq] = fact
-                previous = fact.fact.previous
+    for person in holders:  # also visits the previous holders that the loop appends
+        async for _, numbered in history_of(queries, registration.event, person):
+            if numbered and numbered.fact.registration and numbered.fact.registration.id == registration.id:
+                facts[numbered.seq] = numbered
+                previous = numbered.fact.previous
                 if previous is not None and previous.person not in holders and len(holders) < _HOLDERS_MAX:
                     holders.append(previous.person)
     return [facts[seq] for seq in sorted(facts)]

@@ -1,11 +1,11 @@
 """An in-memory index for substring search in names, addresses, answers and notes.
 
-It also keeps the totals for summaries and reports.
+Personal data is encrypted at rest, so the database cannot search it. Instead, an event's first search
+decrypts all its registrations into `_IndexEntry` objects. Each later search first applies the facts
+(committed changes) since then. Texts are "folded" to ignore case and accents.
 
-Personal data is encrypted at rest, so an event's registrations are decrypted at its first search. Each later
-search first applies the new facts (committed state changes). The index runs outside the process that handles
-registrations (`app/people_search.py`). Folded text ignores case and accents, and `registration.seats` are
-tickets.
+The index also keeps running totals for summaries and reports: when a registration changes, its old state is
+subtracted and its new state added. It runs outside the process that handles registrations.
 """
 
 from __future__ import annotations
@@ -147,6 +147,7 @@ class PeopleIndex:
         if query.twice:
             entries = _duplicate_entries(entries)
         if query.suspicious:
+            # The value is "true" for all groups of suspicious unpaid orders, or the id of one group.
             groups = [group for group in index.suspicious() if query.suspicious in ("true", group.id)]
             suspicious = {key for group in groups for key in group.registrations}
             entries = [entry for entry in entries if entry.registration.id in suspicious]
@@ -164,13 +165,13 @@ class PeopleIndex:
         for word, phonetic in search_words(query.text):
             note_matches = {key for key, note in notes.items() if word in note.text or phonetic in note.text}
             # The newline anchors the word at the start of a code. NUL matches no code.
-            code = f"\n{word}" if len(word) >= _CODE_PREFIX_MIN_CHARS else "\0"
+            code_prefix = f"\n{word}" if len(word) >= _CODE_PREFIX_MIN_CHARS else "\0"
             entries = [
                 entry
                 for entry in entries
                 if word in entry.text
                 or phonetic in entry.text
-                or code in entry.codes
+                or code_prefix in entry.codes
                 or (seat_matches and entry.registration.id in seat_matches)
                 or (note_matches and entry.registration.id in note_matches)
             ]
@@ -186,9 +187,9 @@ class PeopleIndex:
         if row_filter.payments is not None:
             entries = [entry for entry in entries if not row_filter.payments.isdisjoint(entry.payment_states)]
             row_filter = replace(row_filter, payments=None)
-        if row_filter != Filter(row_filter.event):
+        if row_filter != Filter(row_filter.event):  # it has conditions besides the event
             entries = [entry for entry in entries if row_filter.matches(entry.registration)]
-        if index.event is not None and index.event.spec.draw is not None:  # a draw changes arrival numbers
+        if index.event is not None and index.event.spec.draw is not None:  # a lottery reorders registrations
             sort_attribute = "registration.undrawn_arrival" if query.undrawn_order else "registration.arrival"
             entries.sort(key=attrgetter(sort_attribute), reverse=True)
         page = entries[query.offset :][: query.limit]
@@ -253,8 +254,9 @@ class PeopleIndex:
     async def _get_or_start_loading(self, event: str) -> _EventIndex:
         index = self._events.get(event)
         if index is None or index.load_failed():
+            # Note the last fact before loading, so that changes during the load are applied afterwards.
             head = await self._queries.head(partition_of(event))
-            index = self._events[event] = _EventIndex(0 if head is None else head.next_seq - 1)
+            index = self._events[event] = _EventIndex(last_fact_seq=0 if head is None else head.next_seq - 1)
             index.load_task = asyncio.create_task(self._load(event, index), name="people/load")
             while len(self._events) > self._events_max:
                 _, oldest = self._events.popitem(last=False)
@@ -324,14 +326,18 @@ class PeopleIndex:
     def _apply_erasure(self, event: str, index: _EventIndex, numbered: NumberedFact) -> None:
         """If the fact is an erasure, clear the searchable data and the note of every registration that names
         the person. The other people in such a registration become searchable again at its next change."""
-        person, changed = numbered.fact.person, numbered.fact.registration
+        erased_person, changed = numbered.fact.person, numbered.fact.registration
         if numbered.fact.reason == ERASURE and changed is not None:
             self._clear_note(index, changed.id)
-        if numbered.fact.event != event or person is None or numbered.fact.registration is not None:
+        # The erasure itself is a fact that names a person but no registration.
+        if numbered.fact.event != event or erased_person is None or numbered.fact.registration is not None:
             return
         for entry in index.entries.values():
             registration = entry.registration
-            if person == registration.person or any(ticket.person == person for ticket in registration.seats):
+            if erased_person == registration.person or any(
+                ticket.person == erased_person for ticket in registration.seats
+            ):
+                # Keep counting the registration's tickets, but without its answers.
                 if entry.report_answers is not None:
                     index.report.add(registration, entry.report_answers, sign=-1)
                     index.report.add(registration, ())
@@ -351,7 +357,7 @@ class PeopleIndex:
         left_waitlist = {
             registration.id for registration in batch if await self._left_the_waitlist(registration)
         }
-        for registration, data in zip(batch, decrypted, strict=True):
+        for registration, personal_data in zip(batch, decrypted, strict=True):
             previous = index.entries.get(registration.id)
             if previous is None or previous.registration.version <= registration.version:
                 if previous is not None:
@@ -363,14 +369,18 @@ class PeopleIndex:
                     index.movements = None
                     continue
                 report_answers = (
-                    None if registration.id in left_waitlist else report_answers_of(registration, data)
+                    None
+                    if registration.id in left_waitlist
+                    else report_answers_of(registration, personal_data)
                 )
                 if report_answers is not None:
                     index.report.add(registration, report_answers)
-                text = _search_text(registration, data)
-                answers = tuple(_fold_and_intern(_answers_of(registration, data)))
+                text = _search_text(registration, personal_data)
+                answers = tuple(_fold_and_intern(_answers_of(registration, personal_data)))
                 metadata = (
-                    () if data.person is None else tuple(_fold_and_intern(data.person.metadata.items()))
+                    ()
+                    if personal_data.person is None
+                    else tuple(_fold_and_intern(personal_data.person.metadata.items()))
                 )
                 entry = index.entries[registration.id] = _IndexEntry(
                     registration,
@@ -380,8 +390,8 @@ class PeopleIndex:
                     metadata,
                     report_answers,
                 )
-                if data.person is not None and registration.has_price():
-                    entry.mailbox = mailbox_of(data.person.email)
+                if personal_data.person is not None and registration.has_price():
+                    entry.mailbox = mailbox_of(personal_data.person.email)
                 index.add_to_totals(entry)
 
     async def _left_the_waitlist(self, registration: Registration) -> bool:
@@ -390,6 +400,7 @@ class PeopleIndex:
         if registration.status is not RegistrationStatus.CANCELLED or registration.hold_number:
             return False
         event, person = registration.event, registration.person
+        # The registration does not store its earlier status, so read that from the person's history.
         status_by_version = {
             fact.fact.registration.version: fact.fact.registration.status
             for _, fact in await self._queries.history(event, person, after=-1, limit=limits.PAGE_MAX_ROWS)
@@ -438,6 +449,7 @@ def _duplicate_entries(entries: Iterable[_IndexEntry]) -> list[_IndexEntry]:
 
 def _search_text(registration: Registration, data: PersonalData) -> str:
     """Return the text for substring search, one part per line so that no match spans two parts."""
+    # A search for a ticket code is rewritten to "#42#". The marks keep it from matching ticket 142.
     numbers = {f"#{ticket.number}#" for ticket in registration.seats}
     parts = (
         part
@@ -494,7 +506,7 @@ def _answers_of(registration: Registration, data: PersonalData) -> Iterator[tupl
     for index, ticket in enumerate(registration.seats if person is not None or data.seats else ()):
         if not ticket.active:
             continue
-        if ticket.number in data.seats:
+        if ticket.number in data.seats:  # the attendee's data is stored apart from the contact's
             holder = data.seats[ticket.number]
             answer_sets.append({} if holder is None else holder.answers)
         elif person is not None and index < len(person.seat_answers):

@@ -1,11 +1,14 @@
 """Creates registrations: POST /v1/events/{event}/registrations.
 
-The handler validates the body, encrypts the personal data and appends a `Register` command to the log. The
-decider (the processing service) then accepts or refuses the command. This is the hot path, so it waits only
-for the log and the decision. Imports build their commands here too.
+The handler validates the body, encrypts the personal data, and builds a `Register` command. It wraps the
+command in an `Envelope` with its id and sender, and appends that to the log. A separate service, the decider,
+reads the log in order, checks the capacity, and accepts or refuses the command. This is the hot path, so it
+waits only for the log and the decision.
 
-In fields, `seats` are tickets, `category` is a ticket type, `spot` a reserved seat and `date` an occurrence
-of a series.
+Imports and bookings of several occurrences build their commands here too, through `build_envelope`.
+
+The body's `seats` are the requested tickets, each with a ticket type (`category`) and perhaps a reserved seat
+(`spot`).
 """
 
 from __future__ import annotations
@@ -104,6 +107,7 @@ def validate_registration(
     # Only the current form is known here. Answers to older versions are checked only for size, and the
     # decider checks whether the version is still accepted.
     if (has_answers or form.questions) and version == form.version:
+        # A question can depend on a ticket's type and add-ons. A donation has no attendee to ask.
         ticket_types = [
             () if spec.is_donation(ticket.category) else (ticket.category, *dict(ticket.all_addons()))
             for ticket in body.seats
@@ -118,6 +122,7 @@ def validate_registration(
     if incomplete:
         faults = [fault for fault in faults if fault.code not in (*UNANSWERED, NOT_ASKED)]
     elif faults:
+        # A ticket with `answers_later` may leave required questions unanswered for now.
         deferred_prefixes = tuple(
             f"/seats/{index}/" for index, ticket in enumerate(body.seats) if ticket.answers_later
         )
@@ -138,6 +143,7 @@ def add_ticket_choices(body: RegisterBody, register: Register) -> None:
     if any(ticket.addons or ticket.timed_addons or ticket.slot for ticket in body.seats):
         addons = [(index, *addon) for index, ticket in enumerate(body.seats) for addon in ticket.all_addons()]
         register.addons = tuple(ChosenAddOn(index, key) for index, key, _ in addons) or UNSET
+        # The command has one time slot for each ticket, followed by one for each add-on.
         slots = (*(ticket.slot or None for ticket in body.seats), *(slot for _, _, slot in addons))
         register.slots = slots if any(slots) else UNSET
     if any(ticket.spot for ticket in body.seats):
@@ -323,15 +329,17 @@ class RegisterHandler:
     async def _check_organizer_fields(
         self, request: HttpRequest, cached_event: CachedEvent, body: RegisterBody
     ) -> None:
-        """Raise `Problem` unless the caller may use the organizer-only fields `arrangement`, `paid` and
-        `mail`.
+        """Raise `Problem` unless the caller may use the organizer-only fields.
+
+        `arrangement` overrides the payment terms, `paid` records the payment at once, and `mail` can turn off
+        the confirmation.
         """
         if request.key is None:
             raise Problem("organizers_only")
         if body.paid is True and body.arrangement not in (UNSET, Arrangement.PAY_LATER):
             raise invalid_body(FieldFault("/paid", "nothing_to_pay"))
         field = "/paid" if body.paid is True else "/arrangement" if body.arrangement else ""
-        # These fields need the rules version that introduced the money journal.
+        # During an upgrade, the decider may still run older business rules, which lack these fields.
         if field and not await self._submitter.gateway.has_journal(cached_event.partition):
             raise invalid_body(FieldFault(field, "needs_upgrade"))
 
@@ -362,10 +370,10 @@ class RegisterHandler:
         # Without an idempotency key from the client, the request cannot be a retry.
         if identity.is_key_generated:
             return None
-        command = self._submitter.command_id(identity, cached_event)
+        command_id = self._submitter.command_id(identity, cached_event)
         fingerprint = cached_event.hashes.request(canonical_json(body))
         try:
-            return await self._submitter.gateway.first_decision(command, fingerprint)
+            return await self._submitter.gateway.first_decision(command_id, fingerprint)
         except (PortError, Problem):  # the validation error is the better response
             return None
 

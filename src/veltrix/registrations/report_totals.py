@@ -1,9 +1,15 @@
-"""Running totals of an event's sales and form answers, kept by the search index (`people_index.py`) for
-reports.
+"""Running totals of an event's sales and form answers, which the search index keeps for reports.
 
-Sales are counted per quarter of an hour, so that they can be summed by day in any time zone. `category` is a
-ticket type's key. A `Standing` counts the people who have a seat (`places`), have not paid, or are
-waitlisted.
+Sales are counted per quarter of an hour, so that they can be summed by day in any time zone.
+
+Answers are counted per group of similar tickets, so that a report can filter by ticket type (`category`). If
+Ada has a paid regular ticket and chose a vegan meal, the group "regular, seated, paid" counts three pairs:
+
+- `("diet", "vegan")`: she gave this answer.
+- `("diet", _ANY)`: she answered the question.
+- `_EVERYBODY`: she is in the group.
+
+A report sums the groups into a `Standing` per answer: how many are seated (`places`), unpaid and waiting.
 """
 
 from __future__ import annotations
@@ -87,32 +93,32 @@ class ReportTotals:
             registration.status is RegistrationStatus.HELD or registration.payment_state() is PaymentState.DUE
         )
         quarter = registration.decided_ms // 1000 // _QUARTER_HOUR_S
-        tickets: dict[int, list[tuple[str, int]]] = {}
+        states_by_ticket: dict[int, list[tuple[str, int]]] = {}
         for item in registration.seats:
             state = _ticket_state(registration, item)
             if state is None:
                 continue
-            is_ticket = item.admits  # whether it admits a person, unlike an add-on
-            row = self._sales.setdefault((quarter, item.category, is_ticket), [0] * 5)
-            row[state] += times
+            is_admission = item.admits  # whether it admits a person, unlike an add-on
+            sales_row = self._sales.setdefault((quarter, item.category, is_admission), [0] * 5)
+            sales_row[state] += times
             if state == _SEATED:
-                row[_UNPAID] += times * unpaid
-                row[_AMOUNT] += times * (item.price_minor - _test_money_minor(registration, item))
+                sales_row[_UNPAID] += times * unpaid
+                sales_row[_AMOUNT] += times * (item.price_minor - _test_money_minor(registration, item))
             if state != _CANCELLED:
                 ticket_number = item.number if item.addon is UNSET else item.addon.ticket
-                tickets.setdefault(ticket_number, []).append((item.category, state))
-        if not tickets:
+                states_by_ticket.setdefault(ticket_number, []).append((item.category, state))
+        if not states_by_ticket:
             return
         all_states = tuple(
-            sorted({item_state for item_states in tickets.values() for item_state in item_states})
+            sorted({item_state for item_states in states_by_ticket.values() for item_state in item_states})
         )
         self._count(
             _AnswerGroup(per_ticket=False, ticket_states=all_states, unpaid=unpaid),
             report_answers[0] if report_answers else (),
             times,
         )
-        for number, item_states in enumerate(tickets.values(), start=1):
-            answers = report_answers[number] if number < len(report_answers) else ()
+        for position, item_states in enumerate(states_by_ticket.values(), start=1):
+            answers = report_answers[position] if position < len(report_answers) else ()
             self._count(
                 _AnswerGroup(per_ticket=True, ticket_states=tuple(item_states), unpaid=unpaid), answers, times
             )
@@ -128,17 +134,17 @@ class ReportTotals:
 
     def counts(self, query: ReportQuery) -> Counts:
         zone = ZoneInfo(query.time_zone)
-        sales = dict[str, Sales]()
-        days = dict[str, Sales]()
-        for (quarter, category, is_ticket), row in sorted(self._sales.items()):
-            if not any(row):
+        sales_by_type = dict[str, Sales]()
+        sales_by_day = dict[str, Sales]()
+        for (quarter, category, is_admission), sales_row in sorted(self._sales.items()):
+            if not any(sales_row):
                 continue
-            _add_sales(sales.setdefault(category, Sales()), row)
+            _add_sales(sales_by_type.setdefault(category, Sales()), sales_row)
             if query.category in (_ANY, category):
                 day = datetime.fromtimestamp(quarter * _QUARTER_HOUR_S, zone).date().isoformat()
                 # In the totals of all types, add-ons contribute their amount but do not count as tickets.
-                counted = row if is_ticket or query.category else [0, 0, 0, 0, row[_AMOUNT]]
-                _add_sales(days.setdefault(day, Sales()), counted)
+                counted = sales_row if is_admission or query.category else [0, 0, 0, 0, sales_row[_AMOUNT]]
+                _add_sales(sales_by_day.setdefault(day, Sales()), counted)
         totals = {False: Standing(), True: Standing()}  # keyed by `per_ticket`
         answers: defaultdict[str, dict[AnswerValue, Standing]] = defaultdict(dict)
         for group, counts in self._answers.items():
@@ -155,24 +161,24 @@ class ReportTotals:
                     head_count.places += count
                     head_count.unpaid += count * group.unpaid
         top_answers = {question: _top_answers(values) for question, values in answers.items()}
-        return Counts(sales, days, totals[False], totals[True], top_answers)
+        return Counts(sales_by_type, sales_by_day, totals[False], totals[True], top_answers)
 
 
 def report_answers_of(registration: Registration, data: PersonalData) -> ReportAnswers:
     """Return the answers for a registration and for each of its active tickets, except erased ones."""
     person = data.person
-    groups = [() if person is None else tuple(_answer_pairs(shown_answers(person.answers).items()))]
+    answer_sets = [() if person is None else tuple(_answer_pairs(shown_answers(person.answers).items()))]
     for index, ticket in enumerate(registration.seats):
         if not ticket.active or ticket.addon is not UNSET:
             continue
         answers: dict[str, Answer] | None = None
-        if ticket.number in data.seats:
+        if ticket.number in data.seats:  # the attendee's data is stored apart from the contact's
             holder = data.seats[ticket.number]
             answers = None if holder is None else holder.answers
         elif person is not None and index < len(person.seat_answers):
             answers = person.seat_answers[index]
-        groups.append(tuple(_answer_pairs(shown_answers(answers).items())))
-    return tuple(groups)
+        answer_sets.append(tuple(_answer_pairs(shown_answers(answers).items())))
+    return tuple(answer_sets)
 
 
 def _answer_pairs(answers: Iterable[tuple[str, Answer]]) -> Iterator[AnswerPair]:
@@ -221,11 +227,13 @@ def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
     left the waitlist or was transferred."""
     status = registration.status
     if status in SEATED and ticket.active:
+        # An add-on can be on a waitlist although its registration has seats.
         return _SEATED if ticket.has_place else _WAITING
     if status is RegistrationStatus.WAITLISTED:
         return _WAITING if ticket.active else None
     if status not in SEATED and status is not RegistrationStatus.CANCELLED:
         return None
+    # Neither a transferred ticket nor an add-on that was never granted is a cancelled sale.
     is_excluded = ticket.passed_on is True or (
         ticket.addon is not UNSET and ticket.addon.status is not AddOnStatus.GIVEN
     )
@@ -233,14 +241,19 @@ def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
 
 
 def _test_money_minor(registration: Registration, ticket: Ticket) -> int:
-    """Return the part of a ticket's price that was paid in test mode, without real money."""
+    """Return the part of a ticket's price that was paid without real money.
+
+    Each item of `account.funds` assigns part of a payment to a ticket (`seat`) and a purpose (`pot`).
+    """
     account = registration.account
     if account is UNSET or not (test_payments := account.test_payments):
         return 0
     return sum(
-        funds.amount_minor
-        for funds in account.funds
-        if funds.payment in test_payments and funds.seat == ticket.number and funds.pot is Pot.PRICE
+        allocation.amount_minor
+        for allocation in account.funds
+        if allocation.payment in test_payments
+        and allocation.seat == ticket.number
+        and allocation.pot is Pot.PRICE
     )
 
 

@@ -1,6 +1,8 @@
 """An event's report: sales by ticket type (`category` in the API) and by day, and counts of form answers.
 
-The counts come from the search index; this module adds labels, tax and the number of missing answers.
+Each count has three figures, such as "vegan: 12 with a seat, 2 of them unpaid, and 3 on the waitlist". The
+search index supplies them as a `Standing`, and the API returns them as `People`. This module adds labels, tax
+and the number of missing answers.
 """
 
 from __future__ import annotations
@@ -117,26 +119,26 @@ class ReportOperations:
 
     async def build_report(self, event: Event, query: Mapping[str, str], language: str) -> Report:
         """Return the report of an event. Raises `Problem` for an unknown category."""
-        category = query.get("category", "")
+        ticket_type_filter = query.get("category", "")
         ticket_type_keys = [ticket_type.key for ticket_type in event.spec.categories]
-        if "category" in query and category not in ticket_type_keys:
+        if "category" in query and ticket_type_filter not in ticket_type_keys:
             raise invalid_query("category", "wrong_value", expected=", ".join(ticket_type_keys))
-        counts = await self._people.counts(ReportQuery(event.id, event.spec.time_zone, category))
+        counts = await self._people.counts(ReportQuery(event.id, event.spec.time_zone, ticket_type_filter))
         return Report(
-            event.id,
-            counts.complete,
-            event.spec.categories[0].currency,
-            category or None,
-            [
+            event=event.id,
+            complete=counts.complete,
+            currency=event.spec.categories[0].currency,
+            category=ticket_type_filter or None,
+            tickets=[
                 _sales_of(ticket_type, counts.sales.get(ticket_type.key, Sales()), language)
                 for ticket_type in event.spec.categories
             ],
-            [
+            days=[
                 DaySales(*_head_counts(sales), day, sales.returned, sales.amount_minor)
                 for day, sales in counts.days.items()
             ],
-            [
-                _question_totals(question, event, counts, category, language)
+            questions=[
+                _question_totals(question, event, counts, ticket_type_filter, language)
                 for question in event.spec.form.questions
             ],
         )
@@ -173,7 +175,7 @@ def _head_counts(counts: Standing) -> tuple[int, int, int]:
 
 
 def _question_totals(
-    question: Question, event: Event, counts: Counts, category: str, language: str
+    question: Question, event: Event, counts: Counts, ticket_type_filter: str, language: str
 ) -> QuestionTotals:
     answered = counts.answers.get(question.key, Answered(_ZERO_COUNTS, 0, []))
     if question.kind is QuestionKind.FILE:  # names of files are not worth counting
@@ -184,13 +186,13 @@ def _question_totals(
     form_choices = question.fixed_answers
     ordered_answers = [*form_choices, *(answer for answer in counts_by_answer if answer not in form_choices)]
     return QuestionTotals(
-        question.key,
-        question.label.best(language),
-        question.kind.value,
-        question.scope.value,
-        People(*_head_counts(answered.people)),
-        _unanswered(question, event, counts, category, answered.people),
-        [
+        question=question.key,
+        label=question.label.best(language),
+        kind=question.kind.value,
+        scope=question.scope.value,
+        answered=People(*_head_counts(answered.people)),
+        unanswered=_unanswered(question, event, counts, ticket_type_filter, answered.people),
+        answers=[
             AnswerTotal(
                 *_head_counts(counts_by_answer.get(answer, _ZERO_COUNTS)),
                 answer,
@@ -198,36 +200,36 @@ def _question_totals(
             )
             for answer in ordered_answers
         ],
-        answered.different - len(answered.answers),
-        answered.sum if question.kind is QuestionKind.NUMBER else None,
+        more=answered.different - len(answered.answers),
+        sum=answered.sum if question.kind is QuestionKind.NUMBER else None,
     )
 
 
 def _unanswered(
-    question: Question, event: Event, counts: Counts, category: str, answered: Standing
+    question: Question, event: Event, counts: Counts, ticket_type_filter: str, answered: Standing
 ) -> People | None:
-    """Return how many were asked a question and gave no answer; None if the counts do not show who was
-    asked."""
-    if question.only_if:
+    """Return how many were asked a question and gave no answer, or None if it is unknown who was asked."""
+    if question.only_if:  # asked only after a certain answer to another question
         return None
-    total = counts.registrations if question.scope is QuestionScope.REGISTRATION else counts.tickets
-    # The question is asked only for these ticket types, so their sales are the total.
+    asked = counts.registrations if question.scope is QuestionScope.REGISTRATION else counts.tickets
+    # If the question is asked only for certain ticket types, their sales show how many were asked. That fails
+    # with a filter, which sales ignore, and for registrations or add-ons, which could count twice.
     if question.asked_with:
-        ticket_keys = {
+        admission_types = {
             ticket_type.key
             for ticket_type in event.spec.categories
             if ticket_type.addon_to is None and ticket_type.admits
         }
         if (
-            category
+            ticket_type_filter
             or question.scope is QuestionScope.REGISTRATION
-            or not ticket_keys.issuperset(question.asked_with)
+            or not admission_types.issuperset(question.asked_with)
         ):
             return None
         sales = [counts.sales.get(key, Sales()) for key in question.asked_with]
-        total = Standing(*(sum(column) for column in zip(*map(_head_counts, sales), strict=True)))
+        asked = Standing(*(sum(column) for column in zip(*map(_head_counts, sales), strict=True)))
     remaining = [
         max(0, total_count - answered_count)
-        for total_count, answered_count in zip(_head_counts(total), _head_counts(answered), strict=True)
+        for total_count, answered_count in zip(_head_counts(asked), _head_counts(answered), strict=True)
     ]
     return People(*remaining)

@@ -1,8 +1,10 @@
-"""Selections: subsets of an event's registrations, described by the query parameters of the registration
-list.
+"""Parses selections: subsets of an event's registrations, such as `{"status": "waitlisted", "q": "müller"}`.
 
-Lists, exports, printouts and bulk actions share these parameters. A selection is stored as a JSON object such
-as `{"status": "waitlisted", "q": "müller"}` and evaluated again each time it is used.
+Lists, exports, printouts and bulk actions share these query parameters. A stored selection is evaluated again
+each time it is used.
+
+The database can apply `FILTER_PARAMS`, which become a `Filter`. Personal data is encrypted there, so
+`SEARCH_PARAMS` need the in-memory search index (`PeopleSearch`), and become a `PeopleQuery`.
 """
 
 from __future__ import annotations
@@ -145,6 +147,7 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
     for name in ("q", "answer", "tag", "slot"):
         if len(parameters.get(name, "")) > limits.SEARCH_TEXT_MAX_CHARS:
             raise invalid_query(name, "too_long", most=limits.SEARCH_TEXT_MAX_CHARS)
+    # Each default below is a valid value, so that an absent parameter passes its check.
     if parameters.get("mail", _RETURNED) != _RETURNED:
         raise invalid_query("mail", "wrong_value", expected=_RETURNED)
     if parameters.get("twice", "true") != "true":
@@ -169,10 +172,9 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
 
 
 def needs_journal_rules(parameters: Mapping[str, str]) -> bool:
-    """Return whether the selection uses parameters that release 0.7.0 rejects.
+    """Return whether the selection needs the newer business rules that came with the accounting journal.
 
-    Such a selection must not be stored while the deployment is pinned to an older version of the business
-    rules.
+    Release 0.7.0 rejects such a selection, so it must not be stored before the upgrade is complete.
     """
     statuses = parameters.get("status", "").split(",")
     return "suspicious" in parameters or not _STATUSES_AFTER_0_7.isdisjoint(statuses)
@@ -216,7 +218,7 @@ def _search_text(signer: Signer, event: Event, text: str) -> str:
     """Convert a pasted ticket code or payment reference to its indexed form. Return other text unchanged."""
     for code in map(compact_code, (find_ticket_code(text) or "", *bare_codes(text))):
         if (ticket_number := signer.ticket_number_of(code)) is not None:
-            return f"#{ticket_number}#"
+            return f"#{ticket_number}#"  # the marks keep ticket 42 from matching ticket 142
         if read_payment_reference(code, event.id) is not None:
             return code
     return text

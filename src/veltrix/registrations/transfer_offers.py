@@ -1,9 +1,11 @@
 """Ticket transfer by link: the holder creates an offer link, and anyone who opens it may accept the ticket.
 
-An offer is a signed token and is not stored. The signature covers the `holder` fields, version counters that
-rise with each transfer, so an offer ends when the ticket changes hands, or after `OFFER_DAYS`. Accepting
-submits a transfer on behalf of the previous holder, whose link then no longer shows the ticket. In fields,
-`seat` means a ticket and `category` a ticket type.
+For example, Ada sends Bob an offer for one of her tickets. When he accepts, a transfer is submitted with
+Ada's access rights. The ticket is normally split off into a new registration, and Bob gets the link to it.
+
+An offer is a signed token and is not stored. It still works only once: a split-off ticket is no longer active
+in Ada's registration, and any other transfer raises a counter that the signature covers. These counters are
+the "holder versions", `registration.holder` and `ticket.holder`.
 """
 
 from __future__ import annotations
@@ -140,13 +142,15 @@ class TransferOfferOperations:
     async def build_offer(self, access: RegistrationAccess, number: int) -> OfferMade:
         """Sign an offer for the ticket with this number. Raises `Problem` if it cannot be transferred."""
         registration = access.registration
+        # Restrictions on transfers do not bind the organizer, who has no link.
         if access.link is not None and not may_transfer(access.cached_event.event.spec, registration, number):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         ticket = transferable_ticket(registration, number)
-        if access.seat not in (None, number):
+        if access.seat not in (None, number):  # the caller's link is for another single ticket
             raise Problem(Refusal.UNKNOWN_SEAT.value)
         # The expiry is in hours since the epoch, rounded up.
         expires_h = self._clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
+        # The link to the whole registration belongs to the contact, the person who registered.
         by_contact = access.link is not None and access.seat is None
         token = self._links.signer.offer(
             registration.id, number, (registration.holder, ticket.holder), expires_h, by_contact=by_contact
@@ -203,11 +207,11 @@ class TransferOfferOperations:
         if response.status != HTTPStatus.OK:
             return response
         changed = msgspec.json.decode(response.body, type=Changed)
-        split = any(
+        is_split_off = any(
             ticket_out.number == ticket.number and ticket_out.passed_on
             for ticket_out in changed.registration.seats
         )
-        link = await self.new_holder_link(access.registration, ticket, split=split)
+        link = await self.new_holder_link(access.registration, ticket, split=is_split_off)
         accepted = Accepted(link, self._links.page(link), changed.decision, changed.idempotency_key)
         return json_response(accepted, headers=[REPLAYED] if REPLAYED in response.headers else [])
 
@@ -220,8 +224,8 @@ class TransferOfferOperations:
             new_registration_id = received_id(registration.id, ticket.number)
             # The link covers the whole new registration (None), which had no holder before (0).
             return signer.link(new_registration_id, await next_holder_version(new_registration_id, None, 0))
-        holder = await next_holder_version(registration.id, ticket.number, ticket.holder)
-        return signer.ticket_link(registration.id, ticket.number, holder)
+        holder_version = await next_holder_version(registration.id, ticket.number, ticket.holder)
+        return signer.ticket_link(registration.id, ticket.number, holder_version)
 
     async def describe_offer(self, token: str, language: str) -> OfferOut:
         """Return the offer as its recipient sees it. Raises `Problem` offer_over."""
@@ -231,7 +235,7 @@ class TransferOfferOperations:
         (decrypted,) = await decrypt_registrations(self._vault, [registration])
         # `box` is the encrypted data of a ticket's own holder. Without it, the contact holds the ticket.
         offered_by_contact = ticket.box is None or access.as_contact
-        holder = decrypted.person if offered_by_contact else decrypted.seats[ticket.number]
+        giver = decrypted.person if offered_by_contact else decrypted.seats[ticket.number]
         offered_tickets = []
         for candidate in registration.active_tickets():
             if candidate is ticket or (candidate.addon and candidate.addon.ticket == ticket.number):
@@ -245,7 +249,7 @@ class TransferOfferOperations:
         event = access.cached_event.event
         return OfferOut(
             event_out(event, self._links.event_page(event.id)),
-            None if holder is None else holder.name,
+            None if giver is None else giver.name,
             offered_tickets,
             format_timestamp(offer.until_h * _HOUR_MS),
         )

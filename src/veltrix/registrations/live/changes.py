@@ -1,11 +1,13 @@
-"""Streams changes as server-sent events: an event's facts to its organizer, and a registration to its holder.
+"""Serves two streams of server-sent events (SSE).
 
-A fact is a state change committed to the ledger (the main database), numbered within its log partition. A
-notice is a mail or webhook. A client that reconnects with `Last-Event-ID` gets each missed fact once and in
-order, or the registration's latest state.
+- An organizer watches an event, and gets each of its facts: committed changes, such as a new registration.
+  The message id "3-42" means fact 42 of log partition 3. A client that reconnects with this `Last-Event-ID`
+  gets the later facts, from a cache or else from the ledger (the main database).
+- A ticket holder watches a registration, and gets its latest state and the status of its mails ("notices").
+  The message id is a checksum of each, so that only what has changed is sent.
 
-The `next_event` method of a source returns (encoded messages, last message id, whether the stream ends), or
-None if there is nothing to send.
+Each client has a source, whose `next_event` is called after a wake-up and at each heartbeat. It returns
+(encoded messages, last message id, whether the stream ends), or None if there is nothing to send.
 """
 
 from __future__ import annotations
@@ -96,6 +98,7 @@ class EventFactCache(RecentFactsCache):
         self.clients: dict[StreamClient, None] = {}
         self._partition_last_seq = 0
         self._facts: deque[tuple[int, bytes]] = deque()
+        """Pairs of sequence number and SSE message, the oldest first."""
 
     async def _load_position(self) -> None:
         await super()._load_position()
@@ -202,6 +205,7 @@ class EventFactSource:
                 if numbered.fact.event == cache.event and is_public(numbered.fact)
             ]
         self._wake()  # the rest comes from the cache
+        # A line that starts with a colon is an SSE comment, which clients ignore.
         return b"".join(messages) or b": nothing missed\n\n", f"{cache.partition}-{seq}", False
 
     def _wake(self) -> None:
@@ -216,11 +220,11 @@ class RegistrationSource:
     __slots__ = (
         "_changes",
         "_client",
-        "_holder",
         "_idle_heartbeats",
         "_is_waitlisted",
         "_operations",
         "_poll_count",
+        "_recipient_hash",
         "_registration",
         "_request",
         "_timer",
@@ -241,7 +245,7 @@ class RegistrationSource:
         self._request = request
         self._registration = registration
         self.event = event
-        self._holder = holder
+        self._recipient_hash = holder
         self._client: StreamClient | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._poll_count = 0
@@ -269,6 +273,7 @@ class RegistrationSource:
             return None
         self._idle_heartbeats = 0 if client.changed else self._idle_heartbeats + 1
         client.changed = False
+        # A change resets the count to 0, so it always causes a full reload.
         reload_all = self._idle_heartbeats % _HEARTBEATS_PER_RELOAD == 0
         if not reload_all and not self._is_waitlisted:
             return None
@@ -307,6 +312,7 @@ class RegistrationSource:
             deliveries = await store.search(
                 NoticeFilter(registration=self._registration), None, _NOTICES_SHOWN
             )
+        # Poll at least once after a change, because its mail may not have been queued yet.
         if not self._poll_count or any(delivery.due_ms is not None for delivery in deliveries):
             self._schedule_poll(_POLL_DELAYS_S[min(self._poll_count, len(_POLL_DELAYS_S) - 1)])
             self._poll_count += 1
@@ -322,11 +328,12 @@ class RegistrationSource:
                         format_timestamp(delivery.notice.created_ms),
                     )
                     for delivery in deliveries
-                    if not delivery.notice.to_endpoint
+                    if not delivery.notice.to_endpoint  # omit webhooks
                     and (
-                        self._holder is None  # holders do not see scheduled reminders
+                        self._recipient_hash is None  # holders do not see scheduled reminders
                         or (
-                            self._holder == delivery.notice.recipient and delivery.notice.created_ms <= now_ms
+                            self._recipient_hash == delivery.notice.recipient
+                            and delivery.notice.created_ms <= now_ms
                         )
                     )
                 ]

@@ -1,7 +1,9 @@
-"""Streams a pending command's queue position, then its decision, as server-sent events: GET
-/v1/decisions/{token}/stream.
+"""Streams a waiting request's queue position, then its result: GET /v1/decisions/{token}/stream.
 
-The queue is the command's log partition; the position is the number of undecided commands before it.
+A request to register becomes a command in one partition of a log, where commands are decided (accepted or
+refused) in order. During a rush, the buyer first gets only a `Receipt` with the command's offset. If that is
+120 and the partition's next undecided offset is 100, then 20 commands are ahead. The stream sends this number
+as a server-sent event whenever it changes, and ends with the decision.
 """
 
 from __future__ import annotations
@@ -141,12 +143,13 @@ class QueuePositionSource:
             self._submitter.gateway.unwatch(self._receipt.command, self._reply)
 
     async def next_event(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
-        """Return the next event with its id and whether it ends the stream: the decision, or the queue
-        position if it has changed."""
+        """Return (message, its id, whether the stream ends), or None if the position is unchanged."""
         receipt, progress = self._receipt, self._progress
-        is_first = not last_event_id
+        # Look for a decision only if one is likely: on connecting, once the partition has passed the command,
+        # or after its reply has arrived.
+        is_first_message = not last_event_id
         if (
-            is_first
+            is_first_message
             or receipt.offset < progress.next_offset
             or (self._reply is not None and self._reply.done())
         ):
@@ -167,10 +170,10 @@ class QueuePositionSource:
         """Return the same body as GET on the receipt; None while undecided."""
         try:
             # A timeout of 0 looks the decision up without waiting.
-            settled = await self._decisions.wait_for_decision(self._receipt, self._fingerprint, 0.0)
-            if settled is None:
+            decided = await self._decisions.wait_for_decision(self._receipt, self._fingerprint, 0.0)
+            if decided is None:
                 return None
-            return (await self._submitter.decided_response(self._request, settled)).body
+            return (await self._submitter.decided_response(self._request, decided)).body
         except Problem as problem:
             return problem_response(problem, self._request).body
         except PortError:

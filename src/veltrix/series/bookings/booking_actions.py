@@ -1,11 +1,12 @@
 """Pays, refunds or cancels a whole booking (several occurrences of a series that were bought together).
 
 Each occurrence is a separate event with its own registration, so an action needs one command per
-registration. To survive a crash in between, the action runs as a background job: the first step saves a plan,
-and the second submits the commands.
+registration. If Ada owes €20 for each of three occurrences and pays €50, the shares are €20, €20 and €10.
 
-Money is "undecided" after a cancellation until the organizer chooses to retain or refund it. On commands, the
-flags `moved`, `told` and `announced` suppress the registration's own mail in favour of a combined mail.
+To survive a crash between the commands, the action runs as a background job. The first step saves the shares,
+since recomputing them after some were recorded would give other amounts. The second step submits the commands
+and sends Ada one mail. The commands' flags `moved`, `told` and `announced` all serve to suppress each
+registration's own mail.
 """
 
 from __future__ import annotations
@@ -76,6 +77,7 @@ class SharedPayment:
     reference: str = ""
     source: MoneySource = MoneySource.BY_HAND
     accept_less: bool = False
+    """Whether the organizer waives what remains unpaid."""
     undo: bool = False
     """Whether this reverses a payment that was recorded by mistake."""
     day: str = ""
@@ -187,6 +189,7 @@ class BookingActions:
             organizer, limits.PAYMENTS_MAX, about=_jobs_subject(registration)
         )
         return any(
+            # A job's `order` holds its parameters.
             job.value.status not in FINAL_JOB_STATUSES and job.value.order.get("amount_minor") == amount_minor
             for job in jobs
         )
@@ -210,8 +213,10 @@ class BookingActions:
     async def decide_refund(
         self, key: ApiKey, registration: Registration, idempotency_key: str, *, keep: bool
     ) -> None:
-        """Retain (`keep`) or refund the undecided money of the occurrences that were cancelled with this one.
-        Raises `Problem`."""
+        """Retain (`keep`) or refund the money of the occurrences that were cancelled with this one.
+
+        Until the organizer makes this choice, the money is "undecided". Raises `Problem`.
+        """
         params = DecideParams(registration.id, keep)
         await self._run_job(key, registration, params, idempotency_key)
 
@@ -242,6 +247,7 @@ class BookingActions:
             return await self._decide_refund(context, registration, keep=params.keep)
         payer = params.payer if isinstance(params, PayParams) else UNSET
         order = await self.booking_lookup.order_occurrences(registration, payer or "")
+        # `held` are the occurrences that the buyer has not transferred to somebody else.
         occurrences = order.held
         if progress.parts is UNSET:
             if isinstance(params, PayParams):
@@ -274,8 +280,10 @@ class BookingActions:
         active = [booked for booked in occurrences if booked.is_active]
         now_ms = self._clock.now_ms()
         by_registrant = _is_by_registrant(context.params)
+        # A holder can cancel a course (a series sold only as a whole) only while its first active occurrence
+        # can be cancelled.
         is_course = by_registrant and not await self._series_reader.is_sold_individually(occurrences[0].event)
-        if is_course and active and not may_cancel_occurrence(active[0], now_ms):  # the course has begun
+        if is_course and active and not may_cancel_occurrence(active[0], now_ms):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         cancellable = [
             booked for booked in active if not by_registrant or may_cancel_occurrence(booked, now_ms)
@@ -298,8 +306,8 @@ class BookingActions:
         progress = context.progress
         if progress.undecided is UNSET:
             occurrences = await self.booking_lookup.refund_group(registration)
-            undecided = total_retainable(occurrences)
-            progress.undecided = [booked.registration.id for booked in occurrences if undecided]
+            undecided_minor = total_retainable(occurrences)
+            progress.undecided = [booked.registration.id for booked in occurrences if undecided_minor]
             return 0
         updated = list[BookedOccurrence]()
         combined_mail = len(progress.undecided) > 1
@@ -317,14 +325,14 @@ class BookingActions:
         return None
 
     async def _record_shares(
-        self, context: _Context, params: PayParams, first: Registration, parts: Sequence[tuple[str, int]]
+        self, context: _Context, params: PayParams, first: Registration, shares: Sequence[tuple[str, int]]
     ) -> dict[str, Registration]:
         """Record each share, and return the updated registrations. A refused share goes to the first
         registration, because the money has arrived."""
         refused_minor = 0
         updated = dict[str, Registration]()
         results = list[DecidedCommand]()
-        for number, (registration_id, amount_minor) in enumerate(parts):
+        for number, (registration_id, amount_minor) in enumerate(shares):
             registration = await self._load_registration(registration_id)
             command = _share_command(context, params, registration, amount_minor)
             result = await self._submit(context, registration, command, f"{number}")
@@ -332,7 +340,7 @@ class BookingActions:
             if result.decision.outcome is Outcome.ACCEPTED:
                 updated[registration_id] = _registration_after(result, registration)
                 continue
-            if registration_id == parts[0][0]:
+            if registration_id == shares[0][0]:
                 is_sending = result.decision.refusal is Refusal.REFUND_IN_PROGRESS
                 raise Abandoned((Refusal.REFUND_IN_PROGRESS if is_sending else Refusal.PAYMENT_REFUSED).value)
             refused_minor += amount_minor
@@ -343,7 +351,7 @@ class BookingActions:
         return updated
 
     async def _cancel_all(
-        self, context: _Context, parts: Sequence[tuple[str, int]]
+        self, context: _Context, shares: Sequence[tuple[str, int]]
     ) -> dict[str, Registration]:
         """Cancel the registrations and return the cancelled ones by id.
 
@@ -352,7 +360,7 @@ class BookingActions:
         The commands are submitted concurrently, because deadlines and fees depend on when a command reaches
         the log.
         """
-        registrations = [await self._load_registration(registration_id) for registration_id, _ in parts]
+        registrations = [await self._load_registration(registration_id) for registration_id, _ in shares]
         results = await asyncio.gather(
             *(self._cancel(context, registration) for registration in registrations), return_exceptions=True
         )
@@ -413,8 +421,11 @@ class BookingActions:
         name: str,
         actor: Actor | None = None,
     ) -> DecidedCommand:
-        """Submit a command, by default on behalf of the requester. Raises `Problem` if it is not decided yet,
-        so that the step is retried."""
+        """Submit a command, by default on behalf of the requester.
+
+        `name` distinguishes the job's commands, and gives each the same id on a retry. Shares are named "0",
+        "1" and so on. Raises `Problem` if the command has no result yet, so that the step is retried.
+        """
         job, params = context.job, context.params
         cached_event = await self._event_cache.latest(registration.event)
         by_registrant = _is_by_registrant(params)
@@ -452,19 +463,19 @@ def _plan_payment(
     transferred = _transferred_shares(params, order, addressed)
     rest_minor = params.amount_minor - sum(transferred.values())
     occurrences = [*order.held, *order.transferred] if params.payment else order.held
-    parts = dict(split_payment(occurrences, addressed, rest_minor, undo=params.undo, payment=params.payment))
+    shares = dict(split_payment(occurrences, addressed, rest_minor, undo=params.undo, payment=params.payment))
     for registration_id, share_minor in transferred.items():
-        parts[registration_id] = parts.get(registration_id, 0) + share_minor
+        shares[registration_id] = shares.get(registration_id, 0) + share_minor
     # The share that gets the fixed command id (`identity`) is recorded even if it is zero.
-    required = addressed.id if params.identity else ""
+    required_id = addressed.id if params.identity else ""
     progress.parts = [
         (registration_id, share_minor)
-        for registration_id, share_minor in parts.items()
-        if share_minor or params.accept_less or registration_id == required
+        for registration_id, share_minor in shares.items()
+        if share_minor or params.accept_less or registration_id == required_id
     ]
-    held = {booked.registration.id for booked in order.held}
+    own_ids = {booked.registration.id for booked in order.held}
     progress.payers = {
-        registration_id: order.order for registration_id in parts if registration_id not in held
+        registration_id: order.order for registration_id in shares if registration_id not in own_ids
     }
     is_refund = params.amount_minor < 0 and not params.undo
     progress.one_refund_mail = is_refund and len(order.held) > 1 and all_cancelled(order.held)
@@ -556,19 +567,22 @@ def split_payment(
     """
     currency = first.seats[0].currency
     occurrences = [booked for booked in occurrences if booked.registration.seats[0].currency == currency]
-    parts = {first.id: 0}
+    shares = {first.id: 0}
     remaining_minor = abs(amount_minor)
     if amount_minor > 0 and all_cancelled(occurrences):  # a late payment covers the cancellation fees first
         unpaid = [(booked, _never_paid_minor(booked)) for booked in occurrences]
-        cap_rounds = [[(booked, minor[index]) for booked, minor in unpaid] for index in (0, 1)]
-    elif amount_minor >= 0:
+        cap_rounds = [
+            [(booked, fee_and_price_minor[index]) for booked, fee_and_price_minor in unpaid]
+            for index in (0, 1)
+        ]
+    elif amount_minor >= 0:  # an ordinary payment
         cap_rounds = [[(booked, booked.payable_minor) for booked in occurrences]]
-    elif payment:
+    elif payment:  # the reversal of the payment with this id
         ordered = sorted(occurrences, key=lambda booked: booked.registration.id != first.id)
         cap_rounds = [[(booked, _reversible_minor(booked, payment)) for booked in ordered]]
-    elif undo:
+    elif undo:  # the reversal of cash, from the latest occurrence backwards
         cap_rounds = [[(booked, total_reversible_cash([booked])) for booked in reversed(occurrences)]]
-    else:  # what is owed first, then the latest occurrences
+    else:  # a refund: first what is owed to the buyer, then from the latest occurrence backwards
         limits_minor = [(booked, _refund_limits_minor(booked)) for booked in occurrences]
         cap_rounds = [
             [(booked, owed_minor) for booked, (owed_minor, _) in limits_minor],
@@ -577,13 +591,14 @@ def split_payment(
     for caps in cap_rounds:
         for booked, cap_minor in caps:
             registration_id = booked.registration.id
-            part_minor = min(remaining_minor, max(0, cap_minor - parts.get(registration_id, 0)))
-            if part_minor or (amount_minor >= 0 and cap_minor > 0):
-                parts[registration_id] = parts.get(registration_id, 0) + part_minor
-            remaining_minor -= part_minor
-    parts[first.id] += remaining_minor
+            share_minor = min(remaining_minor, max(0, cap_minor - shares.get(registration_id, 0)))
+            # An unpaid registration is listed even with a share of 0, so that its debt can be waived.
+            if share_minor or (amount_minor >= 0 and cap_minor > 0):
+                shares[registration_id] = shares.get(registration_id, 0) + share_minor
+            remaining_minor -= share_minor
+    shares[first.id] += remaining_minor
     sign = 1 if amount_minor >= 0 else -1
-    return [(registration_id, sign * part) for registration_id, part in parts.items()]
+    return [(registration_id, sign * share_minor) for registration_id, share_minor in shares.items()]
 
 
 def _reversible_minor(booked: BookedOccurrence, payment: str) -> int:
@@ -597,13 +612,13 @@ def _never_paid_minor(booked: BookedOccurrence) -> tuple[int, int]:
 
 
 def _refund_limits_minor(booked: BookedOccurrence) -> tuple[int, int]:
-    """Return the unallocated money and the maximum refund.
+    """Return the money that pays for no ticket or fee, and the maximum refund.
 
-    While a refund is being sent, only unallocated money can be refunded.
+    While another refund is being sent, only that unallocated money can be refunded.
     """
     statement = booked.statement
-    free_minor = statement.owed_minor + statement.undecided_minor
-    return free_minor, free_minor if statement.sending_minor else statement.paid_minor
+    unallocated_minor = statement.owed_minor + statement.undecided_minor
+    return unallocated_minor, unallocated_minor if statement.sending_minor else statement.paid_minor
 
 
 def _require_success(job: Record[Job]) -> None:

@@ -1,13 +1,15 @@
 """Makes a booking (several occurrences of a series, bought together) succeed or fail as a whole.
 
-Each occurrence is a separate event, whose commands may be decided by another process. So the coordinator
-first holds (temporarily reserves) seats in every event, and then confirms or releases all holds. All bookings
-take their holds one at a time and in the same order, so two bookings cannot block each other.
+Each occurrence is a separate event, and no transaction spans events. So a booking goes through stages:
 
-A stored `Booking` lists its occurrences in `dates`. A background worker keeps picking it up until it is
-confirmed or released, and every step is idempotent, so any process can continue after a crash. The stage
-changes only on decisions recorded in the ledger (the database of command outcomes), never on a timeout, so
-all processes reach the same result.
+1. `TAKING`: seats are held (temporarily reserved) in one event after another. All bookings use the same
+order, so two bookings cannot block each other.
+2. `HELD`: all holds were granted, and the booking waits for its payment.
+3. `CONFIRMING`, then `CONFIRMED`. After a refused or expired hold, `RELEASING`, then `RELEASED`.
+
+A background worker calls `advance` until the booking is finished. Every step is idempotent, so any process
+can continue after a crash. The stage changes only on decisions recorded in the ledger (the database of
+command outcomes), never on a timeout, so all processes reach the same result.
 """
 
 from __future__ import annotations
@@ -93,8 +95,8 @@ class BookingCoordinator:
     ) -> Record[Booking]:
         """Store a booking, unless it exists."""
         now_ms = self._ports.clock.now_ms()
-        entries = [BookingEntry(envelope.event, envelope.id) for envelope in envelopes]
-        booking = Booking(entries, request=request_hash, progress_ms=now_ms)
+        occurrences = [BookingEntry(envelope.event, envelope.id) for envelope in envelopes]
+        booking = Booking(occurrences, request=request_hash, progress_ms=now_ms)
         record = self.records.new(organizer, booking_id, booking, now_ms, due_ms=now_ms + _RETRY_MS)
         (added,) = await self.records.add(record)
         return record if added else await self.reload(record)
@@ -130,7 +132,8 @@ class BookingCoordinator:
             loaded = {
                 registration.id: registration for registration in await self._load_registrations(booking)
             }
-            booking.dates.sort(key=lambda entry: not _is_invoiced(loaded[entry.registration]))
+            # The registration with the invoice must come first.
+            booking.dates.sort(key=lambda occurrence: not _is_invoiced(loaded[occurrence.registration]))
             booking.stage = _recovered_stage(loaded.values())
             if booking.stage is BookingStage.RELEASING and await self._awaits_bank_transfer(loaded.values()):
                 booking.stage = BookingStage.HELD
@@ -140,7 +143,10 @@ class BookingCoordinator:
         return await self.records.get(record.document.organizer, record.id) or record
 
     async def advance(self, record: Record[Booking]) -> Record[Booking]:
-        """Advance a booking through as many stages as possible now, and return it."""
+        """Advance a booking through as many stages as possible now, and return it.
+
+        The steps modify the copy `booking`, while `record` keeps the stored state for comparison.
+        """
         booking = deepcopy(record.value)
         while True:
             stage = booking.stage
@@ -159,10 +165,10 @@ class BookingCoordinator:
             await self._mails.request_payment(record.document.organizer, record.id, booking)
         if needs_confirmation_mail:
             await self._mails.notify_confirmed(record.document.organizer, record.id, booking)
-        changed = await self.records.change(record, booking, due_ms=due_ms)
+        saved = await self.records.change(record, booking, due_ms=due_ms)
         if needs_payment_request or needs_confirmation_mail:
             await self._invoices.issue_requested_invoice(booking.dates[0].registration)
-        return changed or await self.reload(record)
+        return saved or await self.reload(record)
 
     async def _step(self, record: Record[Booking], booking: Booking) -> int:
         """Do the work of the current stage. Returns the next due time, or 0 if nothing is left to do."""
@@ -182,6 +188,7 @@ class BookingCoordinator:
     async def _check_holds(self, record: Record[Booking], booking: Booking, now_ms: int) -> int:
         """Move on to `HELD` if all holds were granted, or to `RELEASING` after a refusal."""
         await self._load_decisions(booking)
+        # Force a decision on the next hold of an abandoned booking. Blocking it counts as a refusal.
         if now_ms >= (booking.progress_ms or record.document.created_ms) + _ABANDONED_MS:
             await self._block_hold_requests(record, booking, _undecided(booking)[:1])
         if any(occurrence.refusal for occurrence in booking.dates):
@@ -208,12 +215,13 @@ class BookingCoordinator:
     async def _block_hold_requests(
         self, record: Record[Booking], booking: Booking, occurrences: Sequence[BookingEntry]
     ) -> None:
-        """Use up the command ids of these hold requests, so that a delayed request can no longer take a
-        seat.
-        """
+        """Use up the command ids of these hold requests, so that a delayed request cannot take a seat."""
         organizer = record.document.organizer
         await asyncio.gather(
-            *(self._commands.fence(organizer, entry.event, entry.command) for entry in occurrences)
+            *(
+                self._commands.fence(organizer, occurrence.event, occurrence.command)
+                for occurrence in occurrences
+            )
         )
         await self._load_decisions(booking)
 
@@ -317,6 +325,7 @@ class BookingCoordinator:
         await self._block_hold_requests(record, booking, _undecided(booking))
         if not await self._submit_for_all(record, booking, ReleaseHold) or _undecided(booking):
             return
+        # `booking.paid` lists the registrations that a payment has confirmed.
         is_reinstated = booking.paid and all(occurrence.registration for occurrence in booking.dates)
         if is_reinstated and await self._is_intact(record, booking):
             booking.stage = BookingStage.CONFIRMED
@@ -383,11 +392,13 @@ class BookingCoordinator:
     async def _load_registrations(self, booking: Booking) -> list[Registration]:
         """The booking's registrations, with every change that has been decided."""
         queries = self._ports.queries
-        entries = booking.registrations()
-        if entries:
+        occurrences = booking.registrations()
+        if occurrences:
             # Make sure that the following reads are not stale.
             await queries.sync_reads()
-        loaded = await asyncio.gather(*(queries.registration(entry.registration) for entry in entries))
+        loaded = await asyncio.gather(
+            *(queries.registration(occurrence.registration) for occurrence in occurrences)
+        )
         return [registration for registration in loaded if registration is not None]
 
     async def _request_hold(self, envelope: Envelope) -> bool:
@@ -416,13 +427,14 @@ def _is_invoiced(registration: Registration) -> bool:
 
 
 def _recovered_stage(registrations: Collection[Registration]) -> BookingStage:
-    was_complete = any(
+    """Infer the stage of a lost booking. Paying starts (`opened`) only once all holds are granted."""
+    had_all_holds = any(
         registration.status is RegistrationStatus.CONFIRMED
         or (registration.payment is not UNSET and registration.payment.opened is not UNSET)
         or (registration.account is not UNSET and registration.account.payments)
         for registration in registrations
     )
-    if not was_complete:
+    if not had_all_holds:
         return BookingStage.RELEASING
     is_held = any(registration.status is RegistrationStatus.HELD for registration in registrations)
     return BookingStage.HELD if is_held else BookingStage.CONFIRMED

@@ -1,11 +1,12 @@
-"""Copies a corrected e-mail address to the buyer's related registrations (`related.py`), and mails new links.
+"""Copies a corrected e-mail address to the buyer's related registrations, and mails new links.
 
-A buyer who books several dates of a series has one registration for each, and corrects a typo only once.
+Ada books three occurrences of a series with a typo in her address, so three registrations have the typo.
+Correcting one of them is a `Transfer` command to the right address. It raises the registration's `holder`
+counter, which invalidates the old secret link. A background job then corrects the other two.
 
-A correction is a `Transfer` command. The copying runs as a background job that is saved before the correction
-is submitted, so that a crash cannot lose it. The job stores only the command's id, and reads both addresses
-from the encrypted personal data (`box`) of the command's result. The link of a registration that is not yet
-corrected gives no access to corrected registrations (see `is_same_person`).
+The job is saved before the first correction is submitted, so that a crash cannot lose it. It stores only the
+command's id, waits for the command's result, and reads both addresses from the encrypted personal data
+(`box`) in that result. Meanwhile, an uncorrected link gives no access to corrected registrations.
 """
 
 from __future__ import annotations
@@ -148,6 +149,7 @@ class EmailSync:
         Return the time of the next poll, 0 to run again at once, or None when the job is finished.
         """
         progress = context.progress
+        # Before giving up, make sure that the command was never submitted, rather than still queued.
         if progress.polls + 1 >= _POLLS_MAX:
             await self._require_all_decided(context.event)
         # Make sure that the following read is not stale.
@@ -157,10 +159,9 @@ class EmailSync:
             progress.polls += 1
             return self._clock.now_ms() + _POLL_MS if progress.polls < _POLLS_MAX else None
         _, result = decided
-        corrected = None if result is None else await corrected_buyer(self._queries, result.fact)
-        # `corrected` is the buyer before and after the correction, or None if no address was corrected.
-        # `_propagate` returns False if the address has changed again, and the step is then repeated.
-        return None if corrected is None or await self._propagate(context, *corrected) else 0
+        before_and_after = None if result is None else await corrected_buyer(self._queries, result.fact)
+        # Finish if no address was corrected. Repeat the step if the address changed again while being copied.
+        return None if before_and_after is None or await self._propagate(context, *before_and_after) else 0
 
     async def _require_all_decided(self, event: str) -> None:
         """Raise `Problem` while the correction may still wait in the log."""
@@ -173,30 +174,31 @@ class EmailSync:
     async def _propagate(self, context: _Context, before: BuyerContact, after: BuyerContact) -> bool:
         """Correct the related registrations and mail the new links. False if the address changed again
         meanwhile."""
+        # If address A was corrected to B, and since then to C, both A and B must become C.
         latest = await self._reload(after)
         source = latest or after
-        *old_contacts, new_contact = await decrypt_payloads(
+        *earlier_versions, current_person = await decrypt_payloads(
             self._vault, source.registration.event, [before.box, after.box, source.box]
         )
-        if new_contact is None:
+        if current_person is None:  # the person was erased
             return True
         corrected = [] if latest is None else [latest]
         for other in await self._related.contacts_of(after):
             if not context.key.can_access_event(other.registration.event):
                 continue
             (person,) = await decrypt_payloads(self._vault, other.registration.event, [other.box])
-            if person is not None and same_email(person.email, new_contact.email):
+            if person is not None and same_email(person.email, current_person.email):
                 corrected.append(other)
             elif person is not None and any(
-                old and same_email(person.email, old.email) for old in old_contacts
+                old and same_email(person.email, old.email) for old in earlier_versions
             ):
                 # Pause this background job while the system is busy.
                 await context.throttle()
-                corrected.append(await self._correct(context, other, person, new_contact.email))
+                corrected.append(await self._correct(context, other, person, current_person.email))
         if (await self._reload(after) or after).holder != source.holder:
             return False
         dedup_key = f"{source.registration.id} address {source.holder}"
-        await self._mail_links(context.organizer, dedup_key, corrected, source, new_contact)
+        await self._mail_links(context.organizer, dedup_key, corrected, source, current_person)
         return True
 
     async def _mail_links(
@@ -221,9 +223,9 @@ class EmailSync:
             )
             for buyer in corrected
         ]
-        held = [occurrence for buyer, occurrence in buyer_occurrences if buyer.is_holder]
-        if any(occurrence.registration.id != source.registration.id for occurrence in held):
-            await self._mails.notify_new_links(organizer, dedup_key, held)
+        still_owned = [occurrence for buyer, occurrence in buyer_occurrences if buyer.is_holder]
+        if any(occurrence.registration.id != source.registration.id for occurrence in still_owned):
+            await self._mails.notify_new_links(organizer, dedup_key, still_owned)
         covered_ids = set[str]()
         for buyer, occurrence in buyer_occurrences:
             registration = buyer.registration
@@ -233,8 +235,9 @@ class EmailSync:
             is_covered = buyer.is_holder and (has_own_mail or registration.id in covered_ids)
             if is_covered or not (buyer is source or statement.refundable_minor):
                 continue
-            sign = self._links.signer.link if buyer.is_holder else self._links.signer.order_link
-            url = self._links.page(sign(registration.id, buyer.holder))
+            # A buyer who has transferred the ticket gets a link only to their order's payments and invoices.
+            sign_link = self._links.signer.link if buyer.is_holder else self._links.signer.order_link
+            url = self._links.page(sign_link(registration.id, buyer.holder))
             mail = AddressCorrectedMail(
                 await self._mailer.language(
                     person.locale, spec, occurrence.event.organizer, registration.event
@@ -250,6 +253,7 @@ class EmailSync:
                 dedup_key=f"{dedup_key} {registration.id}",
                 order=buyer.order,
             )
+            # Registrations that are refunded together need only one of these mails.
             if buyer.is_holder:
                 covered_ids.update(other.id for other, _ in await self._bookings.refund_group(registration))
 
@@ -264,12 +268,12 @@ class EmailSync:
         name = f"{context.id}/{registration.id}/{registration.version}"
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
         request = RequestIdentity(_ROUTE, context.job.by, name, is_key_generated=False, actor=actor)
-        corrected = msgspec.structs.replace(person, email=email)
+        corrected_person = msgspec.structs.replace(person, email=email)
         if registration.status is RegistrationStatus.CONFIRMED:
             # `listed` replaces this registration's confirmation with the one mail that lists all links. An
             # upcoming event with an open invoice keeps its own mail, to which the invoice is attached.
             is_over = has_passed(cached_event.event, self._clock.now_ms())
-            corrected.listed = is_over or (open_invoice(registration, order_of(registration)) is None)
+            corrected_person.listed = is_over or (open_invoice(registration, order_of(registration)) is None)
         # Take a new encryption key from the pool of pre-created keys, waiting only if it is empty.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce = self._submitter.random_bytes.token(NONCE_BYTES)
@@ -278,10 +282,10 @@ class EmailSync:
             registration.id,
             cached_event.hashes.person(canonical_email(email) or ""),
             encrypt_person(
-                corrected, key, nonce, registration.event, command_id, key_id, buyer.box.form_version
+                corrected_person, key, nonce, registration.event, command_id, key_id, buyer.box.form_version
             ),
             corrects=True,
-            follows=True,
+            follows=True,  # applies in any status
             order=UNSET if buyer.is_holder else buyer.order,
         )
         envelope = self._submitter.envelope(
@@ -301,13 +305,13 @@ class EmailSync:
             self._audit_log.add(
                 "changeRegistration", context.key, registration.id, registration.event, audit_detail
             )
-        change = (
+        before_and_after = (
             None
             if result.result_fact is None
             else await corrected_buyer(self._queries, result.result_fact.fact)
         )
-        assert change is not None, "the correction was accepted"
-        return change[1]
+        assert before_and_after is not None, "the correction was accepted"
+        return before_and_after[1]
 
     async def _reload(self, buyer: BuyerContact) -> BuyerContact | None:
         """The buyer's present data; None if they have transferred the registration and kept no order."""

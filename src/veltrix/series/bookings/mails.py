@@ -1,8 +1,11 @@
 """Builds and sends the mails about a booking (several occurrences of a series, booked at once).
 
-A booking has one registration per occurrence (also called a date). Instead of a mail per registration, the
-buyer gets a single payment request, confirmation, or mail about a payment, cancellation, refund or corrected
-address. `dedup_key` is a mail's deduplication key, and a `card` is the mail's summary box of the occurrences.
+If Ada books four evenings of a class, she has four registrations, but should not get four confirmations. She
+gets one mail, whose summary box (`card`) lists the evenings. The same goes for payment requests, payments,
+cancellations, refunds and new links.
+
+Each public method selects the registrations, and passes them to `_send` with a method that composes the mail.
+Callers may repeat their work after a crash, so a `dedup_key` makes sure that each mail is sent once.
 """
 
 from __future__ import annotations
@@ -198,13 +201,13 @@ class BookingMails:
         dedup_key: str,
         replaces: NoticeKind | None = None,
     ) -> None:
-        """Send a mail to the booking's contact, unless they were erased, got a combined mail instead, or the
-        address has bounced or is suppressed."""
+        """Send a mail to the booking's contact, unless they were erased or their address gets no mail."""
         (first, spec) = booked[0]
         person = (await decrypt_registrations(self._vault, [first]))[0].person
         if person is None or not person.email:
             return
         if (
+            # An address over its mail limit gets one combined mail instead, unless something was paid.
             person.combined
             and not any(was_paid(registration) for registration, _ in booked)
             and await self._withheld.is_combined(
@@ -220,7 +223,7 @@ class BookingMails:
         language = await self._mailer.language(person.locale, spec, organizer, first.event)
         fmt = Formatter(language, self._clock.now_ms(), read_later=True)
         mail = replace(await compose(booked, fmt), event=first.event)
-        # Record which mail about a single registration this booking mail stands in for.
+        # Name the ordinary mail that this one replaces, so that the organizer's template for it applies.
         if replaces:
             event = replace(
                 (await self._event_cache.find(first.event)).event, spec=scheduled_for(first, spec)
@@ -257,13 +260,13 @@ class BookingMails:
             periods = calendar_periods(event.spec, uid, party_schedule(event.spec, registration))
             entries += [
                 CalendarEntry(
-                    replace(event, spec=times),
-                    own_uid,
+                    replace(event, spec=period_spec),
+                    period_uid,
                     sequence,
                     is_cancelled or status not in ACTIVE,
                     join_url,
                 )
-                for own_uid, times, is_cancelled in periods
+                for period_uid, period_spec, is_cancelled in periods
             ]
         return entries
 
@@ -330,20 +333,22 @@ class BookingMails:
         due_minor = total_amount_due(occurrences)
         paid_minor = booking_statement(occurrences).paid_minor
         at_door = first.payment is not UNSET and first.payment.method is PaymentMethod.AT_DOOR
-        dates = [
+        schedules_with_urls = [
             (scheduled_for(registration, spec), self._page_url(registration)) for registration, spec in booked
         ]
         details = [_seats_and_addons(registration, spec, fmt) for registration, spec in booked]
-        (data,) = await decrypt_registrations(self._vault, [first])
+        (personal_data,) = await decrypt_registrations(self._vault, [first])
         return BookingConfirmedMail(
             fmt.language,
             title=_titles(booked, fmt),
-            card=dates_card(dates, fmt, details),
-            first_day=fmt.day(dates[0][0].starts_ms(), spec.time_zone),
+            card=dates_card(schedules_with_urls, fmt, details),
+            first_day=fmt.day(schedules_with_urls[0][0].starts_ms(), spec.time_zone),
             amount=_format_amount(due_minor, booked, fmt),
             amount_label=("at_door" if at_door else "due") if due_minor else "",
             paid=_format_amount(paid_minor, booked, fmt) if paid_minor else "",
-            missing_files=missing_files_text(spec.form, first, replace(data, seats={}), fmt.language),
+            missing_files=missing_files_text(
+                spec.form, first, replace(personal_data, seats={}), fmt.language
+            ),
             practice=first.is_test_mode,
             bank_transfer=bank_transfer_view(occurrences, due_minor, fmt),
             url=self._page_url(first),
@@ -388,6 +393,7 @@ def _summary_card(booked: BookedRegistrations, fmt: Formatter) -> EventCard:
 
 
 def _refund_summary(cancelled: Sequence[BookedOccurrence], fmt: Formatter) -> RefundSummary:
+    """Return the cancellation fee and the refund, or an empty summary until the organizer has decided."""
     statement = booking_statement(cancelled)
     if not cancelled or statement.undecided_minor:
         return RefundSummary()

@@ -1,11 +1,12 @@
 """POST /v1/bookings: registers one contact for several events at once, all or nothing.
 
-The events are usually occurrences of a series (`dates` in the API); a course is a series that is sold only as
-a whole. This module validates the request and builds one command per event. `coordinator` then holds the
-seats, and confirms or releases them. In API bodies, `seats` are tickets and `spots` are reserved seats.
+The events are usually occurrences of a series (`dates` in the API). This module validates the request and
+builds one command per event. The `BookingCoordinator` then holds (temporarily reserves) the seats, and
+confirms or releases them all.
 
-A failed attempt is retried with a new booking if the refused seats have become free again or the booking was
-abandoned. So a hold that is about to be released never causes a "sold out" response.
+A refusal is not always final. Suppose that Ada's booking holds Monday's last seat, but is about to fail
+because Tuesday is full. Bob is refused for Monday meanwhile. Instead of answering "sold out", his request
+waits until Ada's hold is released, and makes another attempt with a new booking.
 """
 
 from __future__ import annotations
@@ -261,14 +262,20 @@ class BookingOperations:
         """Store whether a failed booking is retried or sold out, so that every repetition gets the same
         result. Raises `Problem` overloaded if that still depends on provisional holds at `until_s`."""
         specs = {cached.event.id: cached.event.spec for cached in cached_events}
-        tickets = {
+        ticket_types_by_event = {
             date.event: [ticket.category for ticket in with_whole_groups(specs[date.event], date.seats)]
             for date in body.dates
         }
-        while refused := _retriable_event(record.value):
-            sold_out = await self._contention.sold_out(tickets, refused)
-            if sold_out or (sold_out is not None and record.value.stage is BookingStage.RELEASED):
-                decided = msgspec.structs.replace(record.value, sold_out=sold_out, retried=not sold_out)
+        while refused_event := _retriable_event(record.value):
+            sold_out_events = await self._contention.sold_out(ticket_types_by_event, refused_event)
+            # None means that other bookings' holds leave the answer open. An empty result allows a retry, but
+            # only after this attempt has released its own holds.
+            if sold_out_events or (
+                sold_out_events is not None and record.value.stage is BookingStage.RELEASED
+            ):
+                decided = msgspec.structs.replace(
+                    record.value, sold_out=sold_out_events, retried=not sold_out_events
+                )
                 await self._coordinator.records.change(record, decided)
             elif self._clock.monotonic_s() >= until_s:
                 raise Problem("overloaded").retry_after(1)
@@ -280,7 +287,10 @@ class BookingOperations:
     async def _set_refund_lead_times(
         self, cached_events: list[CachedEvent], envelopes: list[Envelope]
     ) -> None:
-        """Make the refund deadlines of a course count from its first occurrence."""
+        """Make the refund deadlines of a course (a series sold only as a whole) count from its start.
+
+        An occurrence one week after the first gets a `lead_ms` of one week.
+        """
         course_start_ms = dict[str, int]()
         pairs = sorted(
             zip(cached_events, envelopes, strict=True), key=lambda pair: pair[0].event.spec.starts_ms()
@@ -306,20 +316,23 @@ class BookingOperations:
         """
         commands = [envelope.body for envelope in envelopes if isinstance(envelope.body, Register)]
         occupancy = await self._availability.common_occupancy([cached.event for cached in cached_events])
-        pools = [
+        # Find the pool of reserved seats for each ticket. A ticket that needs no reserved seat has none.
+        pool_per_ticket = [
             occupancy.hall.pool_of(cached_events[0].event.spec.ticket_type(key))
             for key in commands[0].categories
         ]
-        seated_pools = list(filter(None, pools))
+        seated_pools = list(filter(None, pool_per_ticket))
         held = existing.value.registrations() if existing else []
         if held and (registration := await self._queries.registration(held[0].registration)):
             seats = iter(list(registration.reserved_seats().values()))
         elif seated_pools and occupancy.has_room_for(seated_pools):
-            firsts = group_start_indexes(cached_events[0].event.spec, compress(commands[0].categories, pools))
-            seats = iter(occupancy.choose(seated_pools, group_ids=firsts))
+            group_starts = group_start_indexes(
+                cached_events[0].event.spec, compress(commands[0].categories, pool_per_ticket)
+            )
+            seats = iter(occupancy.choose(seated_pools, group_ids=group_starts))
         else:
             return
-        requested_seats = tuple(pool and next(seats, None) for pool in pools)
+        requested_seats = tuple(pool and next(seats, None) for pool in pool_per_ticket)
         for command in commands:
             if not command.spots and len(command.categories) == len(requested_seats):
                 command.spots = requested_seats
@@ -398,7 +411,7 @@ class BookingOperations:
         return faults
 
     async def _require_whole_course(self, cached_events: list[CachedEvent]) -> None:
-        """Raise `Problem` if these events are only a part of a course."""
+        """Raise `Problem` if these events are only a part of a course, which is sold only as a whole."""
         required_ids = set[str]()
         for cached in cached_events:
             if cached.event.id not in required_ids:
@@ -431,7 +444,7 @@ class BookingOperations:
             occurrence.form_version,
             occurrence.access_code,
             payment=method,
-            invoice=UNSET if index else body.invoice,
+            invoice=UNSET if index else body.invoice,  # the first registration has the invoice for all
         )
         locale = body.contact.locale or preferred_locale(request.headers.get(b"accept-language"), spec.title)
         source = Source.PUBLIC if request.key is None else Source.ORGANIZER
@@ -455,6 +468,7 @@ class BookingOperations:
             await self._register.limit_total(cached, envelope, occurrence.max_total_minor)
         await self._register.limit_unpaid(request, cached, envelope, body.contact.email)
         if is_course and method is PaymentMethod.TRANSFER and request.key is None:
+            # A course is confirmed without waiting for its bank transfer.
             envelope.body.course = True
         envelope.fingerprint = cached.hashes.request(canonical_json(register_body) + booking_id.encode())
         return envelope
