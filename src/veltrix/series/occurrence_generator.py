@@ -1,9 +1,13 @@
-"""Plans the occurrences of each series (recurring event) and creates their events in a background job.
+"""Turns the recurrence of a series, such as "every Tuesday at 19:00", into one event per occurrence.
 
-`Series.calendar` is the recurrence rule, and `Series.dates` lists the planned occurrences. An occurrence is
-first stored with a unique number. Its event is then created from the series' template by an internal API
-request whose idempotency key (`dedup_key`) contains that number, so a retry after a crash yields the same
-event. Every process of the registration service polls for series that are due to be reconciled.
+This happens in two stages. `reconcile` runs after a change and whenever the stored series is due. It adds the
+Tuesdays of the coming months to `Series.dates`, each with a unique number, and starts a background job. The
+job (`step`) then creates each missing event from the series' template, through an internal API request. The
+request's idempotency key (`dedup_key`) contains the occurrence's number, so a retry after a crash yields the
+same event.
+
+An occurrence has a planned start (`at`) and an actual one (`starts`), which differ if it was moved. Both are
+local ISO times, and are compared as strings.
 """
 
 from __future__ import annotations
@@ -108,6 +112,7 @@ def occurrence_body(series: Series, planned_start: str) -> dict[str, Any]:
     offset = datetime.fromisoformat(planned_start) - datetime.fromisoformat(series.model)
     slug = series.template["slug"]
     day = planned_start[:10]
+    # Several occurrences on one day also need their time in the slug: "yoga-2031-03-18-1900".
     if sum(occurrence.at[:10] == day for occurrence in series.dates) > 1:
         day = f"{day}-{planned_start[11:].replace(':', '')}"
     # Leave room for the day, and for a number that resolves a slug conflict.
@@ -192,7 +197,8 @@ class OccurrenceGenerator:
         # started the job.
         lease_end_ms = now_ms + round(limits.WORK_LEASE_S * 1000)
         saved = await self._store.records.change(record, series, due_ms=lease_end_ms if needs_job else due_ms)
-        if saved is None and prune:  # the concurrent writer does not prune
+        # Another process saved the series first. It does not know that pruning is needed, so try again.
+        if saved is None and prune:
             await self.reconcile(await self._store.find(organizer, record.id), prune=True)
         elif saved is not None and needs_job:
             params = GenerationParams(record.id, prune=prune)
@@ -284,16 +290,16 @@ class OccurrenceGenerator:
         # Pause this background job while the system is busy.
         await context.throttle()
         batch = pending[: min(limits.SERIES_CHUNK, self._jobs.max_concurrent_requests)]
-        created = await asyncio.gather(
+        attempted = await asyncio.gather(
             *(self._materialize(context, series_id, series, occurrence) for occurrence in batch)
         )
-        for occurrence in created:
+        for occurrence in attempted:
             context.count("refused" if occurrence.problem else "done")
-        if created:
+        if attempted:
             await self._save_occurrences(
-                context.organizer, series_id, created, last=len(created) == len(pending)
+                context.organizer, series_id, attempted, last=len(attempted) == len(pending)
             )
-            context.progress.tried = sorted(tried | {occurrence.number for occurrence in created})
+            context.progress.tried = sorted(tried | {occurrence.number for occurrence in attempted})
             return 0
         if context.params.prune:
             await self._prune(context, series_id, series)
@@ -343,29 +349,29 @@ class OccurrenceGenerator:
         clear_suspension = partial(msgspec.structs.replace, left_out="")
         await self.update_occurrence(context.organizer, series_id, occurrence.number, clear_suspension)
 
-    async def _open_or_close(self, context: _Context, action: str, event: str) -> None:
+    async def _open_or_close(self, context: _Context, action: str, event_id: str) -> None:
         """Open or close an event. A refusal is ignored, for example if the event was cancelled meanwhile."""
         try:
             await self._requests.send(
-                context, "POST", f"/v1/events/{event}/{action}", item_key=f"{action}-{event}"
+                context, "POST", f"/v1/events/{event_id}/{action}", item_key=f"{action}-{event_id}"
             )
         except Problem as problem:
             if problem.is_retryable:
                 raise
 
-    async def _delete_if_unused(self, context: _Context, event: str) -> bool:
+    async def _delete_if_unused(self, context: _Context, event_id: str) -> bool:
         """Delete an event unless it has registrations. Returns whether it is gone."""
         queries = self._queries
-        path = f"/v1/events/{event}"
-        view = await queries.event(event)
+        path = f"/v1/events/{event_id}"
+        view = await queries.event(event_id)
         if view is None:
             return True
-        if await queries.registrations(Filter(event), after=-1, limit=1):
+        if await queries.registrations(Filter(event_id), after=-1, limit=1):
             return False
         try:
             if view.event.status in (EventStatus.OPEN, EventStatus.CLOSED):
-                await self._requests.send(context, "POST", f"{path}/cancel", item_key=f"cancel-{event}")
-            await self._requests.send(context, "DELETE", path, item_key=f"delete-{event}")
+                await self._requests.send(context, "POST", f"{path}/cancel", item_key=f"cancel-{event_id}")
+            await self._requests.send(context, "DELETE", path, item_key=f"delete-{event_id}")
         except Problem as problem:
             if problem.is_retryable:
                 raise
@@ -397,14 +403,14 @@ class OccurrenceGenerator:
         the code of a permanent error.
         """
         try:
-            event = occurrence.event or await self._create_event(context, series_id, series, occurrence)
+            event_id = occurrence.event or await self._create_event(context, series_id, series, occurrence)
             if occurrence.event:
                 await self._adopt_event(context, series_id, occurrence)
-            view = await self._queries.event(event)
+            view = await self._queries.event(event_id)
             if view is None:
-                return Occurrence(occurrence.number, occurrence.at, event, "-", moved=occurrence.moved)
+                return Occurrence(occurrence.number, occurrence.at, event_id, "-", moved=occurrence.moved)
             spec = view.event.spec
-            return Occurrence(occurrence.number, occurrence.at, event, spec_fingerprint(spec)).with_start(
+            return Occurrence(occurrence.number, occurrence.at, event_id, spec_fingerprint(spec)).with_start(
                 spec.starts_local
             )
         except Problem as problem:
@@ -439,39 +445,43 @@ class OccurrenceGenerator:
                     dedup_key=f"{key_prefix}-{attempt}",
                     series=SeriesMembership(series_id),
                 )
-                event: str = response["id"]
+                event_id: str = response["id"]
             except Problem as problem:
                 if problem.code not in _SLUG_CONFLICTS:
                     raise
-                unsaved = await self._find_unsaved_event(context.organizer, candidate, series_id, series)
-                if unsaved is None:
+                # The slug may belong to this very occurrence's event, created just before a crash.
+                unsaved_event_id = await self._find_unsaved_event(
+                    context.organizer, candidate, series_id, series
+                )
+                if unsaved_event_id is None:
                     continue
-                event = unsaved
+                event_id = unsaved_event_id
             branding = StoredBranding(same_as=series_id)
-            await self._brandings.save(context.organizer, event, branding)
-            await self._copy_messages(context, series, occurrence, event)
+            await self._brandings.save(context.organizer, event_id, branding)
+            await self._copy_messages(context, series, occurrence, event_id)
             if series.open:
                 await self._requests.send(
-                    context, "POST", f"/v1/events/{event}/open", dedup_key=f"{key_prefix}-open"
+                    context, "POST", f"/v1/events/{event_id}/open", dedup_key=f"{key_prefix}-open"
                 )
-            return event
+            return event_id
         raise Problem("slug_taken")
 
     async def _copy_messages(
-        self, context: _Context, series: Series, occurrence: Occurrence, event: str
+        self, context: _Context, series: Series, occurrence: Occurrence, event_id: str
     ) -> None:
         """Copy the scheduled messages of the previous occurrence to the new event."""
         others = [other for other in series.dates if other.event and other.at != occurrence.at]
         if not others:
             return
+        # Take the latest earlier occurrence or, if none is earlier, the latest of all.
         previous = max(others, key=lambda other: (other.at < occurrence.at, other.at))
         response = await self._requests.send(context, "GET", f"/v1/events/{previous.event}/messages")
         shift_time = instant_shifter(
             series.zone, datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(previous.at)
         )
         for number, message in enumerate(copy_scheduled_messages(response["items"], shift_time)):
-            path = f"/v1/events/{event}/messages"
-            dedup_key = f"{event}-message-{number}"
+            path = f"/v1/events/{event_id}/messages"
+            dedup_key = f"{event_id}-message-{number}"
             await self._requests.send(context, "POST", path, message, dedup_key=dedup_key)
 
     async def _find_unsaved_event(
@@ -486,8 +496,11 @@ class OccurrenceGenerator:
         return None if series.occurrence_of(view.event.id) else view.event.id
 
     def _next_due_ms(self, series: Series, now_ms: int) -> int:
-        """When to reconcile the series next; 0 once its last occurrence is over. Normally a few times a day,
-        but frequently within a warning period, because attendees may cancel."""
+        """Return when to reconcile the series next; 0 (never) once its last occurrence is over.
+
+        That is normally a few times a day. In the days before an occurrence, it is more often if the
+        organizer wants a warning about too few bookings, because any cancellation may call for one.
+        """
         last_start = max((occurrence.starts for occurrence in series.dates), default="")
         is_over = (
             is_finite(series.calendar, series.zone)

@@ -1,8 +1,9 @@
 """API operations that create, list, read, update and dissolve series (recurring events).
 
-Each occurrence of a series (a "date" in the API) is a separate event, which `occurrence_generator` creates in
-the background. A series' `calendar` is its recurrence rule, `card` is the id of the event that sells its
-multi-visit passes, and `only_together` marks a course, whose occurrences are sold only as a whole.
+An organizer creates an ordinary event, and then makes it repeat, say, every Tuesday. That event becomes the
+first occurrence (in the API, a "date") and the template for the others. These operations store the `Series`
+and then call `OccurrenceGenerator.reconcile`, which sends its webhooks and has a background job create an
+event for each occurrence.
 """
 
 from __future__ import annotations
@@ -129,6 +130,7 @@ class SeriesOperations:
         return created_response(self._to_response(record), f"/v1/series/{series_id}")
 
     async def _add(self, organizer: str, series_id: str, body: SeriesIn) -> None:
+        """Check that the event can repeat, and store a series with it as the first occurrence."""
         view = await self._queries.event(body.event) if is_id(EVENT, body.event) else None
         if view is None or view.event.organizer != organizer or view.event.status is EventStatus.CANCELLED:
             raise Problem("unknown_event")
@@ -136,6 +138,7 @@ class SeriesOperations:
         spec = view.event.spec
         if spec.days:
             raise invalid_body(FieldFault("/event", "days_in_series"))
+        # An event of a dissolved series still names that series, but may start a new one.
         if spec.series is not None and await self._store.records.get(organizer, spec.series.id) is not None:
             raise invalid_body(FieldFault("/event", "in_series"))
         if spec.takes_applications:
@@ -146,19 +149,19 @@ class SeriesOperations:
             raise invalid_body(FieldFault("/event/invited_only", "invited_series"))
         if len(await self._store.list_all(organizer)) >= limits.SERIES_PER_ORGANIZER_MAX:
             raise invalid_body(FieldFault("/event", "many_series", {"most": limits.SERIES_PER_ORGANIZER_MAX}))
-        calendar = self._validate(
+        recurrence = self._validate(
             new_recurrence(spec.starts_local[: len("2031-03-18T19:00")], spec.time_zone, body), spec.time_zone
         )
-        _validate_course(calendar, spec.time_zone, only_together=body.only_together)
-        await self._require_recurrence_support(calendar)
+        _validate_course(recurrence, spec.time_zone, only_together=body.only_together)
+        await self._require_recurrence_support(recurrence)
         source_event = event_out(
             event, url="", full=True, hashes=(await self._event_cache.find(event.id)).hashes
         )
         series = Series(
             template=copy_request_body(msgspec.to_builtins(source_event), body.codes),
-            model=calendar.starts,  # the start of the occurrence that the template describes
-            calendar=calendar,
-            dates=[Occurrence(number=0, at=calendar.starts, event=event.id)],
+            model=recurrence.starts,  # the start of the occurrence that the template describes
+            calendar=recurrence,
+            dates=[Occurrence(number=0, at=recurrence.starts, event=event.id)],
             next_number=1,
             open=event.status is EventStatus.OPEN if body.open is None else body.open,
             changeable_until=body.changeable_until,
@@ -171,20 +174,21 @@ class SeriesOperations:
         await brandings.save(organizer, series_id, await brandings.stored(organizer, event.id))
         record = self._store.records.new(organizer, series_id, series, now_ms, due_ms=now_ms)
         (added,) = await self._store.records.add(record)
+        # Otherwise, a concurrent repeat of this request has stored the series and reconciles it.
         if added:
             await self._generator.reconcile(record)
 
-    async def _require_recurrence_support(self, calendar: Recurrence) -> None:
+    async def _require_recurrence_support(self, recurrence: Recurrence) -> None:
         """Raise `Problem` if release 0.7.0 cannot read the rule and the upgrade from it is not complete."""
-        if not is_supported_by_0_7(calendar.rule):
+        if not is_supported_by_0_7(recurrence.rule):
             # A series belongs to no partition, so partition 0 stands for the deployment's rules version.
             await self._submitter.gateway.require_rules(0, Since.EXTENDED_RECURRENCE)
 
     @staticmethod
-    def _validate(calendar: Recurrence, zone: str) -> Recurrence:
-        if faults := list(validate_recurrence(calendar, zone)):
+    def _validate(recurrence: Recurrence, zone: str) -> Recurrence:
+        if faults := list(validate_recurrence(recurrence, zone)):
             raise invalid_body(*faults)
-        return calendar
+        return recurrence
 
     @Operation(
         "GET",
@@ -246,11 +250,11 @@ class SeriesOperations:
                 merged = msgspec.convert(merge_patch(settings_of(series), patch), SeriesSettings)
             except msgspec.ValidationError as error:
                 raise invalid_body(parse_msgspec_error(str(error))) from None
-            calendar = self._validate(changed_recurrence(series, merged), series.zone)
-            _validate_course(calendar, series.zone, only_together=merged.only_together)
+            recurrence = self._validate(changed_recurrence(series, merged), series.zone)
+            _validate_course(recurrence, series.zone, only_together=merged.only_together)
             updated = msgspec.structs.replace(
                 series,
-                calendar=calendar,
+                calendar=recurrence,
                 open=merged.open,
                 changeable_until=merged.changeable_until,
                 warn=merged.warn,
@@ -261,6 +265,7 @@ class SeriesOperations:
                 series if updated == series else _with_change(updated, ChangeKind.SERIES_CHANGED, dedup_key)
             )
 
+        # `apply_patch` is synchronous and may be retried, so the steps that need I/O use a trial run of it.
         if "rule" in patch:
             await self._require_recurrence_support(
                 apply_patch((await self._store.find(organizer, series_id)).value).calendar
@@ -285,15 +290,17 @@ class SeriesOperations:
     )
     async def delete(self, organizer: str, series_id: str) -> None:
         series = (await self._store.find(organizer, series_id)).value
+        # `card` is the id of the separate event that sells the series' multi-visit passes.
         await self._close_pass_sale(series.card)
         if self._members is not None:
-            events = [*(occurrence.event for occurrence in series.dates), series.card]
+            event_ids = [*(occurrence.event for occurrence in series.dates), series.card]
             await self._members.grant_occurrence_access(
-                organizer, series_id, [event for event in events if event]
+                organizer, series_id, [event_id for event_id in event_ids if event_id]
             )
-        dissolved = partial(_with_change, kind=ChangeKind.SERIES_DELETED, dedup_key="")
+        # `reconcile` deletes the series once it has queued this webhook, so a crash cannot lose the webhook.
+        mark_dissolved = partial(_with_change, kind=ChangeKind.SERIES_DELETED, dedup_key="")
         await self._generator.reconcile(
-            await self._store.update(organizer, series_id, dissolved, self._lease_end_ms())
+            await self._store.update(organizer, series_id, mark_dissolved, self._lease_end_ms())
         )
 
     def _lease_end_ms(self) -> int:
@@ -302,14 +309,17 @@ class SeriesOperations:
         """
         return self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
 
-    async def _close_pass_sale(self, sale: str) -> None:
+    async def _close_pass_sale(self, sale_event_id: str) -> None:
         """Close the event that sells passes, if there is one. Raises `Problem`."""
-        view = await self._queries.event(sale) if sale else None
+        view = await self._queries.event(sale_event_id) if sale_event_id else None
         if view is None or view.event.status is not EventStatus.OPEN:
             return
-        cached_event = await self._event_cache.latest(sale)
-        once = f"dissolve/{view.event.version}"
-        if await self._system_commands.submit_named(cached_event, CloseEvent(), "series", once) is None:
+        cached_event = await self._event_cache.latest(sale_event_id)
+        command_name = f"dissolve/{view.event.version}"
+        if (
+            await self._system_commands.submit_named(cached_event, CloseEvent(), "series", command_name)
+            is None
+        ):
             raise Problem("overloaded").retry_after(5)
 
     @Operation(
@@ -333,15 +343,15 @@ class SeriesOperations:
         for name in ("from", "to"):
             if name in query and not _is_day(query[name]):
                 raise invalid_query(name, "no_day")
-        after = parse_cursor(query, "series-dates", record.id, str) or ""
+        cursor_position = parse_cursor(query, "series-dates", record.id, str) or ""
         # Local times are compared as text, and "T99" sorts after every time of the last day.
-        first = query.get("from", "")
-        last = query.get("to", "9999") + "T99"
+        earliest = query.get("from", "")
+        latest = query.get("to", "9999") + "T99"
         matching = sorted(
             (position, occurrence)
             for occurrence in series.dates
-            if first <= occurrence.starts < last
-            and (position := f"{occurrence.starts} {occurrence.number:09}") > after
+            if earliest <= occurrence.starts < latest
+            and (position := f"{occurrence.starts} {occurrence.number:09}") > cursor_position
         )
         page = matching[:limit]
         next_cursor = encode_cursor("series-dates", record.id, page[-1][0]) if len(matching) > limit else None
@@ -378,7 +388,7 @@ def _is_day(text: str) -> bool:
         return False
 
 
-def _validate_course(calendar: Recurrence, zone: str, *, only_together: bool) -> None:
-    """Raise `Problem` if a course has no end, because nobody could book all its occurrences."""
-    if only_together and not is_finite(calendar, zone):
+def _validate_course(recurrence: Recurrence, zone: str, *, only_together: bool) -> None:
+    """Raise `Problem` if a series is sold only as a whole but has no end, so that nobody could book it."""
+    if only_together and not is_finite(recurrence, zone):
         raise invalid_body(FieldFault("/only_together", "endless_together"))

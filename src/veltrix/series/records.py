@@ -1,7 +1,11 @@
 """The stored form of a series (a recurring event), and its store.
 
-A series consists of a template for new events, a recurrence, and a list of occurrences. Each occurrence is an
-ordinary event, which `occurrence_generator` creates from the template.
+A weekly class is stored as a template for its events, the recurrence "every Tuesday", and a list of the
+Tuesdays planned so far. Each of these occurrences is an ordinary event with its own tickets, which
+`occurrence_generator` creates from the template. If people can only book all occurrences together, the series
+is called a course.
+
+Times are local ISO strings such as "2031-03-18T19:00", which sort chronologically.
 """
 
 from __future__ import annotations
@@ -59,6 +63,7 @@ class Occurrence(msgspec.Struct, array_like=True):
 
     def with_start(self, starts_local: str) -> Occurrence:
         """A copy with this actual local start time."""
+        # Cut off any seconds, so that the two times are comparable.
         starts = starts_local[: len(self.at)]
         return msgspec.structs.replace(self, moved="" if starts == self.at else starts)
 
@@ -99,7 +104,9 @@ class Series(msgspec.Struct):
     model: str
     """The scheduled local start time of the occurrence that `template` describes."""
     calendar: Recurrence
+    """The rule that says when the series takes place, with its additional and excluded dates."""
     dates: list[Occurrence] = []
+    """The occurrences planned so far, including past ones."""
     next_number: int = 1
     open: bool = False
     """Whether new occurrences open for registration immediately."""
@@ -140,21 +147,21 @@ class Series(msgspec.Struct):
         """Return a ticket type's title, or None if the type is unknown, or is the only one and needs no
         name.
         """
-        tickets = {
+        title_by_key = {
             ticket_type["key"]: ticket_type["title"]
             for ticket_type in self.template["categories"]
             if ticket_type.get("addon_to") is None
         }
-        title = tickets.get(key)
-        return None if title is None or len(tickets) == 1 else Text(title["default"], title["values"])
+        title = title_by_key.get(key)
+        return None if title is None or len(title_by_key) == 1 else Text(title["default"], title["values"])
 
-    def occurrence_of(self, event: str) -> Occurrence | None:
-        return next((occurrence for occurrence in self.dates if occurrence.event == event), None)
+    def occurrence_of(self, event_id: str) -> Occurrence | None:
+        return next((occurrence for occurrence in self.dates if occurrence.event == event_id), None)
 
 
-_NO_SERIES: Final = Series({"time_zone": "UTC"}, "", Recurrence(""))
+_NO_SERIES: Final = Series(template={"time_zone": "UTC"}, model="", calendar=Recurrence(""))
 """The cache's sentinel for a series that does not exist, recognizable by its empty `model`."""
-_READ_FAILED: Final = Series({"time_zone": "UTC"}, "", Recurrence(""))
+_READ_FAILED: Final = Series(template={"time_zone": "UTC"}, model="", calendar=Recurrence(""))
 """The cache's sentinel for a failed read."""
 
 
@@ -217,13 +224,14 @@ class SeriesStore:
         return series_ids | {record.value.card: record.id for record in records if record.value.card}
 
     async def course_events(self, event: Event, *, limit: int = 0) -> Mapping[str, Event]:
-        """The events of the course that this event belongs to, by id; empty if the event is sold on its own.
+        """Return the events of this event's course by id, at most the earliest `limit` (0 for all).
 
-        Upcoming drafts are included, so that nobody books half a course. An upcoming occurrence without an
-        event is represented by `event` under the empty id. `limit` limits the result to the earliest ones.
+        The result is empty if the event is sold on its own. So that nobody books half a course, it includes
+        upcoming drafts, and has the key "" (with `event` as a placeholder) if an upcoming occurrence has no
+        event yet.
         """
-        of_series = event.spec.series
-        series = None if of_series is None else await self.get_cached(event.organizer, of_series.id)
+        membership = event.spec.series
+        series = None if membership is None else await self.get_cached(event.organizer, membership.id)
         if series is None or not series.only_together or series.occurrence_of(event.id) is None:
             return {}
         now_ms = self._ports.clock.now_ms()
@@ -248,6 +256,8 @@ class SeriesStore:
         """The first occurrence of a course that is sold only as a whole; None if this event is sold alone."""
         if event.spec.series is None:
             return None
+        # Two events suffice to tell whether the course has any besides this one. If not, the event is sold
+        # alone.
         earliest = await self.course_events(event, limit=2)
         if not earliest.keys() - {event.id}:
             return None

@@ -1,4 +1,12 @@
-"""Describes the recurrence of a series in the reader's language, such as “Every Tuesday”."""
+"""Describes the recurrence of a series in the reader's language, such as “Every Tuesday”.
+
+The recurrence is an iCalendar RRULE, which is parsed into a `Pattern`. A pattern can select days of a month
+in three ways, and negative numbers count from the month's end:
+
+- “Second Tuesday” (BYDAY=2TU) is the pair (2, 1) in `weekdays`. Monday is 0, and position 0 means every.
+- “The 15th” (BYMONTHDAY=15) is in `month_days`.
+- “Last working day” (BYSETPOS=-1) has -1 in `positions`, which picks among the days otherwise selected.
+"""
 
 from __future__ import annotations
 
@@ -30,16 +38,17 @@ _NAMED_DAY_SETS: Final[Mapping[tuple[int, ...], str]] = {
 }
 """The text keys of the sets of weekdays (0 is Monday) that have a name of their own."""
 _LEAP_YEAR: Final = 2000
+"""Any leap year, in which every day of the year can be formatted."""
 _LEAP_DAY: Final = (2, 29)
 
 
-def describe_recurrence(calendar: Recurrence, language: str) -> str:
+def describe_recurrence(recurrence: Recurrence, language: str) -> str:
     """Describe the days on which a series takes place, without the time of day and without its end."""
     wording = _Wording(language)
-    if not calendar.rule:
+    if not recurrence.rule:
         return wording.text("single")
-    parts = split_rule(calendar.rule)
-    pattern = pattern_of(parts, datetime.fromisoformat(calendar.starts))
+    parts = split_rule(recurrence.rule)
+    pattern = pattern_of(parts, datetime.fromisoformat(recurrence.starts))
     interval = int(parts.get("INTERVAL", "1"))
     if pattern.frequency == "DAILY":
         return wording.text("days", count=interval)
@@ -81,6 +90,7 @@ class _Wording:
         if interval == 1 and pattern.month_days == {-1} and not pattern.weekdays:
             return self.text("monthly_day", days=self._nth([-1], self.text("day")))
         if interval == 1 and not pattern.month_days:
+            # Every Tuesday of every month is simply every Tuesday.
             if not _has_positions(pattern):
                 return self.weekly(pattern, 1)
             is_named_set = pattern.positions and _weekdays(pattern) in _NAMED_DAY_SETS
@@ -88,10 +98,12 @@ class _Wording:
                 "monthly_day" if is_named_set else "monthly_weekday", days=self._nth_days(pattern)
             )
         text = self.text("within", period=self.text("months", count=interval), days=self._on_days(pattern))
+        # A rule for the 31st, for example, skips the months without that day, and the text says so.
         skips_short_months = len(pattern.month_days) == 1 and max(pattern.month_days) > SHORTEST_MONTH_DAYS
         return self.text("long_months", rule=text) if skips_short_months and not pattern.weekdays else text
 
     def yearly(self, pattern: Pattern, interval: int) -> str:
+        """Describe one fixed date (“every year on 18 March”), or else the months and the days within them."""
         period = self.text("years", count=interval)
         months = [format_month(month, self._language) for month in sorted(pattern.months)]
         day = max(pattern.month_days, default=0)
@@ -100,31 +112,33 @@ class _Wording:
             and 0 < day <= monthrange(_LEAP_YEAR, min(pattern.months))[1]
             and not pattern.weekdays
         ):
-            written = format_date(date(_LEAP_YEAR, min(pattern.months), day), self._language)
-            text = self.text("within", period=period, days=self.text("on_date", date=written))
+            date_text = format_date(date(_LEAP_YEAR, min(pattern.months), day), self._language)
+            text = self.text("within", period=period, days=self.text("on_date", date=date_text))
             return self.text("leap_years", rule=text) if (*pattern.months, day) == _LEAP_DAY else text
         period = self.text("in_months", period=period, months=self._join(months))
         return self.text("within", period=period, days=self._on_days(pattern))
 
     def _on_days(self, pattern: Pattern) -> str:
         """The days within a month, with their preposition."""
-        names = self._names(_weekdays(pattern))
+        day_names = self._names(_weekdays(pattern))
         if not pattern.month_days:
             if _has_positions(pattern):
                 return self.text("on_nth", days=self._nth_days(pattern))
-            return self.text("on_every", days=self._join(names))
+            return self.text("on_every", days=self._join(day_names))
         if pattern.positions:
+            # The last of the days 28, 29 and 30 means the 30th, or the last day of a shorter month.
             return self.text("day_or_last", day=max(pattern.month_days))
         numbers = [self.text("number", day=self._number(day)) for day in sorted(pattern.month_days - {-1})]
         phrases = [self.text("on_numbers", count=len(numbers), days=self._join(numbers))] if numbers else []
         if -1 in pattern.month_days:
             phrases.append(self.text("on_nth", days=self._nth([-1], self.text("day"))))
         days = self._join(phrases)
-        if not names:
+        # Weekdays, if any, restrict the days of the month: “on the 13th, if it is a Friday”.
+        if not day_names:
             return days
         if _has_positions(pattern):
             return self.text("if_nth", days=days, weekdays=self._nth_days(pattern, "or"))
-        return self.text("if_weekday", days=days, weekdays=self._join(names, "or"))
+        return self.text("if_weekday", days=days, weekdays=self._join(day_names, "or"))
 
     def _nth_days(self, pattern: Pattern, conjunction: str = "and") -> str:
         """Return a phrase such as “first and third Tuesday” or “last working day”."""
@@ -165,29 +179,32 @@ def _has_positions(pattern: Pattern) -> bool:
     return bool(pattern.positions) or any(position for position, _ in pattern.weekdays)
 
 
-def shift_recurrence(calendar: Recurrence, occurrences: Iterable[tuple[str, str]]) -> Recurrence:
-    """Shift a recurrence by the most common offset of its occurrences, so that its description stays
-    accurate.
+def shift_recurrence(recurrence: Recurrence, occurrences: Iterable[tuple[str, str]]) -> Recurrence:
+    """Shift a recurrence by the most common offset of its occurrences, to keep its description accurate.
 
-    `occurrences` holds pairs of planned and actual start. A rule about days of the month is dropped if the
-    shift changes the day.
+    If most Tuesdays were moved by a day, the result says Wednesday. `occurrences` holds pairs of planned and
+    actual start. A rule about days of the month is dropped if the shift changes the day, because the day
+    after the first Tuesday is not always the first Wednesday.
     """
     offsets = Counter(
         datetime.fromisoformat(starts) - datetime.fromisoformat(at) for at, starts in occurrences
     )
-    starts = shift_local_time(calendar.starts, max(offsets, key=offsets.__getitem__, default=timedelta()))
-    days = (datetime.fromisoformat(starts).date() - datetime.fromisoformat(calendar.starts).date()).days
-    if not days or not calendar.rule:
-        return Recurrence(starts, calendar.rule)
-    if "MONTH" in calendar.rule:
+    starts = shift_local_time(recurrence.starts, max(offsets, key=offsets.__getitem__, default=timedelta()))
+    shift_days = (
+        datetime.fromisoformat(starts).date() - datetime.fromisoformat(recurrence.starts).date()
+    ).days
+    if not shift_days or not recurrence.rule:
+        return Recurrence(starts, recurrence.rule)
+    if "MONTH" in recurrence.rule:
         return Recurrence(starts)
-    rule = join_rule({"WKST": "MO"} | split_rule(calendar.rule))
-    weekday = rf"\b(?:{'|'.join(WEEKDAY_CODES)})\b"
+    # Shift the start of the week (WKST) too, so that a fortnightly rule groups the same days into a week.
+    rule = join_rule({"WKST": "MO"} | split_rule(recurrence.rule))
+    weekday_regex = rf"\b(?:{'|'.join(WEEKDAY_CODES)})\b"
     return Recurrence(
         starts,
         re.sub(
-            weekday,
-            lambda day: WEEKDAY_CODES[(WEEKDAY_CODES.index(day[0]) + days) % len(WEEKDAY_CODES)],
+            weekday_regex,
+            lambda match: WEEKDAY_CODES[(WEEKDAY_CODES.index(match[0]) + shift_days) % len(WEEKDAY_CODES)],
             rule,
         ),
     )

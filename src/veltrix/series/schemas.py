@@ -1,5 +1,10 @@
-"""Request and response bodies of the series API, and conversions from and to the stored series. The API calls
-an occurrence a "date"."""
+"""Request and response bodies of the series API, and conversions from and to the stored series.
+
+A series is a recurring event, such as a weekly class. Its recurrence is a rule ("every Tuesday"), plus
+additional times, less exceptions. Each resulting occurrence, which the API calls a "date", is an event of its
+own. Note that the API's field `dates` holds only the additional times, whereas the stored `Series.dates`
+lists all occurrences.
+"""
 
 from __future__ import annotations
 
@@ -168,28 +173,36 @@ def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
 
 def recurrence_of(series: SeriesOut) -> Recurrence:
     """Build a `Recurrence` from the fields of an API response."""
-    return Recurrence(series.starts_at, series.rule, tuple(series.dates), tuple(series.without))
+    return Recurrence(
+        starts=series.starts_at, rule=series.rule, further=tuple(series.dates), without=tuple(series.without)
+    )
 
 
 def new_recurrence(starts: str, zone: str, body: SeriesIn) -> Recurrence:
     """The recurrence of a new series, not validated."""
-    return read_recurrence(Recurrence(starts, body.rule, tuple(body.dates), tuple(body.without)), zone)
+    return read_recurrence(
+        Recurrence(starts=starts, rule=body.rule, further=tuple(body.dates), without=tuple(body.without)),
+        zone,
+    )
 
 
 def changed_recurrence(series: Series, body: SeriesSettings) -> Recurrence:
     """The recurrence of a series after a change, not validated."""
-    written = Recurrence(series.calendar.starts, body.rule, tuple(body.dates), tuple(body.without))
+    requested = Recurrence(
+        starts=series.calendar.starts, rule=body.rule, further=tuple(body.dates), without=tuple(body.without)
+    )
+    # An exception may name a moved occurrence by its actual start, but is stored by its planned start (`at`).
     moves = Moves({occurrence.at: occurrence.starts for occurrence in series.dates}, series.moved_by)
-    return read_recurrence(written, series.zone, moves, frozenset(series.calendar.without))
+    return read_recurrence(requested, series.zone, moves, frozenset(series.calendar.without))
 
 
 def settings_of(series: Series) -> dict[str, Any]:
     """The current settings as a request body, to which a merge patch is applied."""
-    calendar = series.calendar
+    recurrence = series.calendar
     return {
-        "rule": written_rule(calendar, series.zone),
-        "dates": list(calendar.further),
-        "without": list(calendar.without),
+        "rule": written_rule(recurrence, series.zone),
+        "dates": list(recurrence.further),
+        "without": list(recurrence.without),
         "open": series.open,
         "changeable_until": series.changeable_until,
         "warn": None if series.warn is None else msgspec.to_builtins(series.warn),
@@ -204,6 +217,7 @@ def occurrence_out(
     series: Series, occurrence: Occurrence, view: EventView | None, now_ms: int, *, extra: bool
 ) -> SeriesDateOut:
     """Build an occurrence's response body. `extra` means that it is no longer part of the recurrence."""
+    # The occurrence's event was deleted, or has not been created yet.
     if view is None:
         status = "deleted" if occurrence.event else "planned"
         return SeriesDateOut(
@@ -240,4 +254,5 @@ def occurrence_out(
 
 def is_manually_edited(occurrence: Occurrence, view: EventView) -> bool:
     """Whether the occurrence's event was edited since the series last wrote it."""
+    # `made` is the hash of the event's settings at that time; empty if the series has not written them yet.
     return bool(occurrence.made) and occurrence.made != spec_fingerprint(view.event.spec)

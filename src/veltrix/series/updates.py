@@ -1,11 +1,13 @@
-"""Updates many occurrences of a series in a background job: changes or cancels one and all later ones, or
-opens all drafts.
+"""Changes or cancels "this and all later" occurrences of a recurring event, or opens all its drafts.
 
-The organizer edits one occurrence like any event. Its differences from the series' template are then applied
-to the later ones, except to those that were edited manually and are not explicitly included. Each attendee
-gets one mail about all their occurrences.
+Suppose that the organizer gives one Tuesday's class (the source event) a new venue, and extends that change
+to the later Tuesdays. `start` compares the source with the series' template to find the changed fields, and
+starts a background job. The job updates the template, patches each later occurrence, and finally sends each
+attendee one mail about all their occurrences.
 
-Updates of a series run one after another, because an occurrence looks manually edited while it is updated.
+An occurrence that was edited manually is skipped, unless the organizer includes it. Such an edit shows as a
+mismatch between the event's settings and the hash that the series stored for them (`Occurrence.made`). That
+mismatch also exists briefly during an update, so the updates of a series run one after another.
 """
 
 from __future__ import annotations
@@ -65,6 +67,7 @@ _RECENT_JOBS: Final = 5
 _QUEUE_POLL_MS: Final = 500
 _API_NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
 _PER_OCCURRENCE_FIELDS: Final = ("slug", "series", "full_refund", "archived", "codes_by_category", "metadata")
+"""The fields that are neither compared with the template nor copied to other occurrences."""
 NOTIFIED_FIELDS: Final = frozenset({"starts_at", "ends_at", "time_zone", "venue", "join_url"})
 """Attendees are notified of changes to these fields, as for single events."""
 _EDITABLE_STATUSES: Final = (EventStatus.DRAFT, EventStatus.OPEN, EventStatus.CLOSED)
@@ -220,6 +223,7 @@ def changed_fields(series: Series, occurrence: Occurrence, view: EventView, hash
     )
     template_spec, _ = parse_event_spec(body, hashes)
     current_spec = _with_code_texts(view.event, series, hashes).spec
+    # An end that was merely extended to cover the last time slot is not an edit.
     if extended_to_last_slot(template_spec).ends_local == current_spec.ends_local:
         template_spec = extended_to_last_slot(template_spec)
     template_body = editable_fields(replace(view.event, spec=template_spec))
@@ -281,24 +285,26 @@ class SeriesUpdates:
         """The changed fields with their old values, and the occurrences that the update covers. Raises
         `Problem`."""
         series = (await self._store.find(organizer, series_id)).value
-        occurrence = series.occurrence_of(event)
-        view = await self._queries.event(event)
-        if occurrence is None or view is None:
+        source = series.occurrence_of(event)
+        source_view = await self._queries.event(event)
+        if source is None or source_view is None:
             raise invalid_body(FieldFault("/event", "no_date"))
         old_values: dict[str, Any] = {}
-        if action is What.CHANGE or (action is What.OPEN and view.event.status is not EventStatus.DRAFT):
+        if action is What.CHANGE or (
+            action is What.OPEN and source_view.event.status is not EventStatus.DRAFT
+        ):
             cached_event = await self._event_cache.latest(event)
-            old_values = changed_fields(series, occurrence, view, cached_event.hashes)
+            old_values = changed_fields(series, source, source_view, cached_event.hashes)
             if action is What.OPEN:
                 old_values = {name: old for name, old in old_values.items() if name in _OPENING_FIELDS}
-            codes = _with_code_texts(view.event, series, cached_event.hashes).spec.access_codes
+            codes = _with_code_texts(source_view.event, series, cached_event.hashes).spec.access_codes
             if not all(code.encrypted for code in codes):
                 old_values.pop("access_codes", None)  # a code without its text cannot be copied
         now_ms = self._clock.now_ms()
         opens = action is What.OPEN
         affected = []
         for candidate in upcoming_occurrences(series, now_ms) if opens else series.dates:
-            in_range = opens or _is_in_range(candidate, occurrence, action)
+            in_range = opens or _is_in_range(candidate, source, action)
             candidate_view = (
                 await self._queries.event(candidate.event) if in_range and candidate.event else None
             )
@@ -307,9 +313,10 @@ class SeriesUpdates:
             ):
                 affected.append(
                     AffectedOccurrence(
-                        candidate,
-                        candidate_view,
-                        candidate.event != event and is_manually_edited(candidate, candidate_view),
+                        occurrence=candidate,
+                        view=candidate_view,
+                        manually_edited=candidate.event != event
+                        and is_manually_edited(candidate, candidate_view),
                     )
                 )
         return old_values, affected
@@ -320,7 +327,13 @@ class SeriesUpdates:
         return job if await self._jobs.records.get(organizer, job) is not None else ""
 
     async def update_first(
-        self, key: ApiKey, series_id: str, event: str, patch: dict[str, Any], dedup_key: str, language: str
+        self,
+        key: ApiKey,
+        series_id: str,
+        event: str,
+        patch: dict[str, Any],
+        dedup_key: str,
+        language: str,
     ) -> FirstOccurrenceUpdate:
         """Patch one occurrence through the event API, without notifying attendees yet. Raises `Problem`."""
         series = (await self._store.find(key.organizer, series_id)).value
@@ -332,9 +345,9 @@ class SeriesUpdates:
             self.job_kind.name, {}, key.id, sorted(key.scopes), key.label, language, events=sorted(key.events)
         )
         context = JobContext(key.organizer, dedup_key, event, job, None, None, self._jobs.create_throttle())
-        of_series = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
+        membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
         await self._requests.send(
-            context, "PATCH", f"/v1/events/{event}", patch, dedup_key=dedup_key, series=of_series
+            context, "PATCH", f"/v1/events/{event}", patch, dedup_key=dedup_key, series=membership
         )
         updated_event = (await self._event_cache.latest(event)).event
         await self._generator.on_occurrence_changed(updated_event)
@@ -346,7 +359,10 @@ class SeriesUpdates:
             name: patch[name] for name in ("change_note", "notify") if name in patch
         }
         return FirstOccurrenceUpdate(
-            changed_names, view.event.spec.starts_local, "full_refund_until" not in patch, announcement
+            fields=changed_names,
+            previous_start=view.event.spec.starts_local,
+            offers_full_refund="full_refund_until" not in patch,
+            announcement=announcement,
         )
 
     async def start(
@@ -365,21 +381,24 @@ class SeriesUpdates:
         """Start the job and return its id. With `first`, the mails also cover the edit of that occurrence."""
         pending = await self._pending_updates(organizer, series_id)
         old_values, affected = await self.find_affected(organizer, series_id, event, action)
-        other_fields = set(old_values) - (frozenset() if first is None else first.fields)
-        other_fields -= {name for update in pending if update.event == event for name in update.fields}
+        # Differences that neither this update nor a pending one copies leave the source manually edited.
+        uncopied_fields = set(old_values) - (frozenset() if first is None else first.fields)
+        uncopied_fields -= {name for update in pending if update.event == event for name in update.fields}
         if first is not None:
             old_values = {name: old for name, old in old_values.items() if name in first.fields}
         elif action is What.CHANGE and not old_values:
             raise invalid_body(FieldFault("/event", "like_others"))
-        inclusion = Inclusion(list(included_events), merge)
-        params = SeriesUpdateParams(series_id, event, action, list(old_values), [], refund)
+        inclusion = Inclusion(also=list(included_events), merge=merge)
+        params = SeriesUpdateParams(
+            series=series_id, event=event, what=action, fields=list(old_values), occurrences=[], refund=refund
+        )
         params.occurrences = await self._select(organizer, params, affected, inclusion)
         if pending:
             params.queued = inclusion
         if first is not None:
             params.previous_starts = {event: first.previous_start}
             params.notify = bool(NOTIFIED_FIELDS & first.fields)
-            params.by_hand = bool(other_fields)
+            params.by_hand = bool(uncopied_fields)
             params.full_refund = first.offers_full_refund
             params.announcement = first.announcement or UNSET
         if action is What.CHANGE and NOTIFIED_FIELDS.intersection(first.fields if first else old_values) == {
@@ -448,6 +467,8 @@ class SeriesUpdates:
         params, progress, job = context.params, context.progress, context.job
         series = (await self._store.find(context.organizer, params.series)).value
         if not progress.begun:
+            # Wait for earlier updates, and then select again, since only then are manual edits reliably
+            # visible.
             if params.queued is not UNSET:
                 record = await self._jobs.records.get(context.organizer, context.id)
                 if record and await self._pending_updates(context.organizer, params.series, record.position):
@@ -483,26 +504,27 @@ class SeriesUpdates:
         """Apply the update to the template for future occurrences. A cancellation ends the recurrence
         instead."""
         params, progress = context.params, context.progress
-        occurrence = series.occurrence_of(params.event)
+        source = series.occurrence_of(params.event)
         view = await self._queries.event(params.event)
-        if occurrence is None or view is None:
+        if source is None or view is None:
             raise Problem("unknown_event")
         progress.source_fields = editable_fields(view.event)
         if "access_codes" in params.fields:  # with their texts, because their ids differ in each event
             hashes = (await self._event_cache.latest(params.event)).hashes
             event = _with_code_texts(view.event, series, hashes)
-            source = msgspec.to_builtins(event_out(event, "", full=True, hashes=hashes))
-            progress.source_fields["access_codes"] = copy_request_body(source)["access_codes"]
-        progress.source_at = occurrence.at
+            source_body = msgspec.to_builtins(event_out(event, "", full=True, hashes=hashes))
+            progress.source_fields["access_codes"] = copy_request_body(source_body)["access_codes"]
+        progress.source_at = source.at
 
         def change(current: Series) -> Series:
             if params.what is What.CANCEL:
-                return _ended_before(current, occurrence)
-            offset = datetime.fromisoformat(current.model) - datetime.fromisoformat(occurrence.at)
+                return _ended_before(current, source)
+            # Shift the copied times to the date that the template describes (`model`).
+            offset = datetime.fromisoformat(current.model) - datetime.fromisoformat(source.at)
             template = current.template | shifted_fields(progress.source_fields, params.fields, offset)
             occurrences = [
                 msgspec.structs.replace(stored, made=spec_fingerprint(view.event.spec))
-                if stored.number == occurrence.number and not params.by_hand
+                if stored.number == source.number and not params.by_hand
                 else stored
                 for stored in current.dates
             ]
@@ -526,7 +548,7 @@ class SeriesUpdates:
             return False
         progress.previous_starts = progress.previous_starts or {}
         progress.previous_starts.setdefault(occurrence.event, view.event.spec.starts_local)
-        of_series = SeriesMembership(
+        membership = SeriesMembership(
             params.series, _cancellation_kind(params) if cancels else SeriesAnnouncement.CHANGE
         )
         offset = datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(progress.source_at)
@@ -538,7 +560,7 @@ class SeriesUpdates:
         try:
             if not cancelled:
                 key = f"change-{occurrence.number}"
-                await self._requests.send(context, "PATCH", path, patch, item_key=key, series=of_series)
+                await self._requests.send(context, "PATCH", path, patch, item_key=key, series=membership)
             if params.what is What.OPEN:
                 await self._requests.send(
                     context, "POST", f"{path}/open", item_key=f"open-{occurrence.number}"
@@ -602,6 +624,7 @@ class SeriesUpdates:
 
     async def _notify_attendees(self, context: _Context, series: Series) -> None:
         """Send each attendee one mail about all their occurrences. A retry sends no duplicates."""
+        # The name, locale and occurrences of each recipient, by e-mail address.
         recipients: dict[str, tuple[str, str, list[AttendeeOccurrence]]] = {}
         old_starts = context.progress.previous_starts or {}
         action = context.params.what
@@ -615,7 +638,7 @@ class SeriesUpdates:
                 continue
             async for page in registration_pages(self._queries, Filter(occurrence.event, ACTIVE)):
                 await context.throttle()
-                sequence = await latest_sequence(
+                calendar_sequence = await latest_sequence(
                     self._queries, await self._event_cache.find(occurrence.event)
                 )
                 for registration, decrypted in zip(
@@ -625,13 +648,13 @@ class SeriesUpdates:
                         continue
                     booked = AttendeeOccurrence(
                         view,
-                        "",
-                        old_starts[occurrence.event],
-                        registration,
+                        link="",
+                        previous_start=old_starts[occurrence.event],
+                        registration=registration,
                         refunds=refunds,
                         only_join_url_changed=only_link,
                     )
-                    people = await self._holders(booked, decrypted, sequence)
+                    people = await self._holders(booked, decrypted, calendar_sequence)
                     if action is What.CANCEL:
                         people += await self._previous_holders(booked)
                     for person, attendee_occurrence in people:
@@ -645,7 +668,7 @@ class SeriesUpdates:
             await self._mails.notify(context.organizer, email, name, locale, action, occurrences, context.id)
 
     async def _holders(
-        self, booked: AttendeeOccurrence, decrypted: PersonalData, sequence: int
+        self, booked: AttendeeOccurrence, decrypted: PersonalData, calendar_sequence: int
     ) -> list[tuple[Person, AttendeeOccurrence]]:
         """The contact and the guests, each with their own link and calendar entry."""
         registration = booked.registration
@@ -656,7 +679,7 @@ class SeriesUpdates:
         def entry(ticket_number: int | None) -> CalendarEntry | None:
             if registration.status is not RegistrationStatus.CONFIRMED:
                 return None
-            identity = entry_identity(registration.id, ticket_number, decrypted.person, sequence)
+            identity = entry_identity(registration.id, ticket_number, decrypted.person, calendar_sequence)
             is_cancelled = event.status is EventStatus.CANCELLED
             return CalendarEntry(event, *identity, is_cancelled, join_url_for(event, registration))
 
@@ -713,6 +736,8 @@ def _is_in_range(candidate: Occurrence, first: Occurrence, action: What) -> bool
 
 def _ended_before(series: Series, occurrence: Occurrence) -> Series:
     """End the recurrence at an occurrence, but keep all that take place before it."""
+    # The recurrence is cut by planned times (`at`). An occurrence that was planned later but moved before
+    # this one must survive, so the cut lies just after its planned time.
     ends = [
         f"{datetime.fromisoformat(earlier.at) + timedelta(minutes=1):{LOCAL_TIME_FORMAT}}"
         for earlier in series.dates

@@ -1,8 +1,11 @@
 """API operations on a purchased pass: read its balance, book a visit, correct it, or withdraw from buying it.
 
-A pass ("card" in the API) is a ticket for several visits to the occurrences of a series. In each operation,
-`access` is the caller's authorized access to the registration that holds the pass. `access.link` is set if
-the holder calls with their secret link, and is None for the organizer.
+Ada buys a ten-visit pass (in the API, a "card") for a weekly class. The pass is a registration at a separate
+event that only sells passes. Each class that she books with it uses up one visit, and gives her another
+registration, at that occurrence of the series.
+
+In each operation, `access.registration` is the pass, and `access.cached_event` is the event that sold it.
+`access.link` is the holder's secret link, or None if the organizer calls.
 """
 
 from __future__ import annotations
@@ -170,15 +173,16 @@ class PassOperations:
         identity = self._submitter.request_identity(request, ROUTE, access.link)
         return await self._visit_out(await self.book_visit(access, identity, body), access.registration)
 
-    async def occurrence_for(self, access: RegistrationAccess, event: str) -> EventView:
+    async def occurrence_for(self, access: RegistrationAccess, event_id: str) -> EventView:
         """Load an event, and raise `Problem` unless it is an occurrence of the pass's series."""
         _require_pass(access)
-        view = await self._queries.event(event) if is_id(EVENT, event) else None
+        view = await self._queries.event(event_id) if is_id(EVENT, event_id) else None
         pass_series = access.cached_event.event.spec.series
         event_series = view and view.event.spec.series
         if (
             not (view and pass_series and event_series and pass_series.id == event_series.id)
-            or event == access.registration.event
+            # The event that sells passes belongs to the series too, but is not an occurrence.
+            or event_id == access.registration.event
         ):
             raise Problem(Refusal.UNKNOWN_EVENT.value)
         return view
@@ -197,11 +201,13 @@ class PassOperations:
         begins_ms = self.earliest_start_ms(
             access, begins_early=decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
+        # The withdrawal period restricts only the holder. The organizer may book any occurrence.
         if access.link is not None and occurrence.event.spec.starts_ms() < begins_ms:
             raise Problem("card_too_early")
         visit = await self.visits.use(request, visit_pass, choice)
         if visit.value.refusal == FENCED:  # the visit was abandoned; a retry starts a new one
             raise Problem("unavailable").retry_after(1)
+        # No seat was booked, for example because the occurrence is full, and the pass keeps the visit.
         if visit.value.stage is VisitStage.RETURNED and visit.value.refusal:
             raise Problem(visit.value.refusal)
         return visit
@@ -277,11 +283,15 @@ class PassOperations:
         )
 
     async def build_withdrawal(self, access: RegistrationAccess) -> Withdraw:
-        """Build the command that withdraws from the purchase of a pass. Raises `Problem`."""
-        checked_in = await self.visits.checked_in_early(
+        """Build the command that withdraws from the purchase of a pass. Raises `Problem`.
+
+        Past visits are not refunded. The command also names the visits that are checked in although their
+        occurrences have not started, because the pass itself does not record check-ins.
+        """
+        checked_in_visit_ids = await self.visits.checked_in_early(
             access.cached_event.event.organizer, access.registration
         )
-        return Withdraw(access.registration.id, checked_in or UNSET)
+        return Withdraw(access.registration.id, checked_in_visit_ids or UNSET)
 
     async def pass_out(self, access: RegistrationAccess) -> CardOut:
         """The balance of a pass, with its visits; a holder sees only their own. Raises `Problem`."""
@@ -298,15 +308,15 @@ class PassOperations:
         list_visits = self.visits.used_visits if access.link is None else self.visits.holder_visits
         visits = await list_visits(cached_event.event.organizer, visit_pass)
         return CardOut(
-            total_visits(spec, visit_pass),
-            len(pass_state(visit_pass).uses),
-            visits_left(spec, visit_pass) if visit_pass.status is RegistrationStatus.CONFIRMED else 0,
-            format_timestamp(valid_until_ms(spec, visit_pass)),
-            format_timestamp(begins_ms) if begins_ms else None,
-            format_timestamp(withdrawal_ends_ms(spec, visit_pass))
+            visits=total_visits(spec, visit_pass),
+            used=len(pass_state(visit_pass).uses),
+            left=visits_left(spec, visit_pass) if visit_pass.status is RegistrationStatus.CONFIRMED else 0,
+            valid_until=format_timestamp(valid_until_ms(spec, visit_pass)),
+            begins_at=format_timestamp(begins_ms) if begins_ms else None,
+            withdraw_until=format_timestamp(withdrawal_ends_ms(spec, visit_pass))
             if may_withdraw(spec, visit_pass, now_ms)
             else None,
-            [await self._visit_out(visit, visit_pass) for visit in visits],
+            items=[await self._visit_out(visit, visit_pass) for visit in visits],
         )
 
     async def _visit_out(self, record: Record[Visit], visit_pass: Registration) -> VisitOut:
@@ -314,7 +324,7 @@ class PassOperations:
         ticket = await self.visits.holder_ticket(visit, visit_pass)
         link = None if ticket is None else self._links.signer.link(ticket.id, ticket.holder)
         url = None if link is None else self._links.page(link)
-        return VisitOut(record.id, visit.date, visit.stage, link, url)
+        return VisitOut(id=record.id, event=visit.date, state=visit.stage, link=link, url=url)
 
 
 def _require_pass(access: RegistrationAccess) -> None:

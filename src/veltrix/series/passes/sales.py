@@ -1,9 +1,11 @@
-"""API operations that offer passes (tickets for several visits to a series; "cards" in the API) and report
-their sales.
+"""API operations that offer multi-visit passes for a recurring event, and report their sales.
 
-Passes are sold by a separate event, so that purchase, payment, invoices and refunds work as for any ticket.
-That event belongs to the series but is not an occurrence. A background job creates it with the first offer.
-`Series.card` stores its id, and `Series.card_model` the settings that it last inherited from the occurrences.
+An organizer offers "10 visits for €90" for a weekly class. A background job then creates a separate event,
+the sale, with that offer as a ticket type, so that payment, invoices and refunds work as for any ticket. Each
+further offer adds a ticket type. The sale inherits settings such as payment methods from the class (see
+`sync.py`).
+
+The API and stored fields call a pass a "card". `Series.card` is the sale's event id.
 """
 
 from __future__ import annotations
@@ -38,7 +40,9 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import Created, HttpRequest, created_response
 
 _POOL: Final = "cards"
+"""The key of the capacity that all passes share."""
 _PASSES_MAX: Final = 100_000
+"""The sale's capacity. A pass reserves no seat, so this is not meant to be reached."""
 _SLUG_ATTEMPTS: Final = 20
 _SLUG_CONFLICTS: Final = ("slug_taken", "key_reused")
 
@@ -215,10 +219,11 @@ class PassSaleOperations:
         sale = await self._active_sale(series)
         if sale is None:
             settings = await self._sync.current_settings(organizer, series)
-            event = await self._create_sale(context, params.series, series, settings)
+            sale_id = await self._create_sale(context, params.series, series, settings)
 
             def change(current: Series) -> Series:
-                return msgspec.structs.replace(current, card=event, card_model=settings)
+                # `card_model` remembers the inherited settings, so that later changes can be detected.
+                return msgspec.structs.replace(current, card=sale_id, card_model=settings)
 
             await self._sync.sync_if_changed(await self._store.update(organizer, params.series, change))
             return None
@@ -227,8 +232,10 @@ class PassSaleOperations:
         ticket_type = _pass_ticket_type(
             series, settings, params, f"visits-{params.visits}-{context.id[-6:]}", languages
         )
+        # The key ends with part of the job's id, so a retry of this step adds nothing twice.
         if sale.spec.ticket_type(ticket_type["key"]) is None:
             path = f"/v1/events/{sale.id}"
+            # With equal old and new settings, the patch only adds the ticket type and its access codes.
             body = await self._sync.build_patch(sale, settings, settings, ticket_type)
             await self._requests.send(
                 context, "PATCH", path, body, item_key="add", series=SeriesMembership(params.series)
@@ -259,13 +266,13 @@ class PassSaleOperations:
                 if problem.code not in _SLUG_CONFLICTS:
                     raise
                 continue
-            event: str = response["id"]
+            sale_id: str = response["id"]
             # The event uses the branding of its series.
             branding = StoredBranding(same_as=series_id)
-            await self._brandings.save(context.organizer, event, branding)
+            await self._brandings.save(context.organizer, sale_id, branding)
             if settings.on_sale:
-                await self._requests.send(context, "POST", f"/v1/events/{event}/open", item_key="open")
-            return event
+                await self._requests.send(context, "POST", f"/v1/events/{sale_id}/open", item_key="open")
+            return sale_id
         raise Problem("slug_taken")
 
     def _sale_body(
@@ -281,6 +288,7 @@ class PassSaleOperations:
             "pools": [{"key": _POOL, "capacity": _PASSES_MAX}],
             "categories": ticket_types,
             "seats_per_registration": 1,
+            # Buyers can neither transfer nor cancel a pass.
             "passing_on": False,
             "returning": False,
             "reminders": [],
@@ -290,6 +298,7 @@ class PassSaleOperations:
 def _pass_ticket_type(
     series: Series, settings: PassSaleSettings, params: PassOfferParams, key: str, languages: Sequence[str]
 ) -> dict[str, Any]:
+    """Return the sale's ticket type for one offer. `params.ticket` is the type that each visit books."""
     return {
         "key": key,
         "title": pass_text("kind", languages, visits=params.visits),

@@ -1,11 +1,11 @@
-"""Keeps the passes (tickets for several visits) of a series in sync with its occurrences.
+"""Keeps the sale of a series' multi-visit passes in line with the series' occurrences.
 
-Passes are sold through a separate event, the "sale". It inherits the occurrences' VAT, payment methods,
-questions and access codes, and is open while occurrences are on sale. A field of the sale that has changed
-since the last sync was edited by the organizer, and is left alone.
+Passes (stored as `card`) are sold through a separate event, the sale. It inherits the occurrences' VAT,
+payment methods, questions and access codes, and is open while occurrences are on sale.
 
-Stored names call a pass a "card": `Series.card` is the sale's event id, `Series.card_model` holds the
-settings of the last sync, and a ticket type's `card` holds the terms of a pass.
+A sync is a three-way merge. Suppose that the occurrences begin to accept bank transfers. The current settings
+then differ from those of the last sync (`Series.card_model`), and a job patches the sale. If the sale's own
+payment methods also differ from the last sync, the organizer has edited them, and they are left alone.
 """
 
 from __future__ import annotations
@@ -110,14 +110,14 @@ class PassSaleSync:
                 break
         last_start = "" if is_endless else max((occurrence.starts for occurrence in series.dates), default="")
         # Passes exist only for admission tickets, not for add-ons or donations (which admit nobody).
-        tickets = {
+        tax_by_ticket_type = {
             ticket_type["key"]: {name: ticket_type[name] for name in _TAX_FIELDS}
             for ticket_type in occurrence_body["categories"]
             if ticket_type.get("addon_to") is None and ticket_type.get("admits") != 0
         }
         languages = await self.languages(organizer, occurrence_body.get("languages"))
         settings = PassSaleSettings(
-            _inherited_fields(occurrence_body, languages), tickets, last_start, on_sale
+            _inherited_fields(occurrence_body, languages), tax_by_ticket_type, last_start, on_sale
         )
         _inherit_codes(settings, occurrence_body)
         # Round-trip through JSON, so that the result is comparable with the stored settings.
@@ -126,6 +126,7 @@ class PassSaleSync:
     async def sync_if_changed(self, record: Record[Series]) -> None:
         """Start the sync job if the series sells passes and the inherited settings have changed."""
         series = record.value
+        # `card` is the sale's event id.
         if not series.card:
             return
         settings = await self.current_settings(record.document.organizer, series)
@@ -151,11 +152,11 @@ class PassSaleSync:
         if view is not None and old_settings is not None:
             patch = await self.build_patch(view.event, old_settings, new_settings)
             path = f"/v1/events/{series.card}"
-            of_series = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
+            membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
             for name, value in patch.items():  # separately, so that a refused field does not block the others
                 # Without an explicit `full_refund_until`, the API may offer buyers a refund for the change.
                 await self._send_ignoring_refusal(
-                    context, "PATCH", path, {name: value, "full_refund_until": None}, of_series
+                    context, "PATCH", path, {name: value, "full_refund_until": None}, membership
                 )
             if new_settings.on_sale != old_settings.on_sale:
                 await self._send_ignoring_refusal(
@@ -167,6 +168,7 @@ class PassSaleSync:
                 current, card_model=new_settings, card_changes=current.card_changes + 1
             )
 
+        # The occurrences may have changed again while this job ran.
         await self.sync_if_changed(await self._store.update(context.organizer, series_id, change))
         return None
 
@@ -192,12 +194,14 @@ class PassSaleSync:
         ]
         old_fields = pass_sale_fields(old_settings, starts, current["categories"])
         new_fields = pass_sale_fields(new_settings, starts, ticket_types)
-        body = msgspec.convert(
+        unedited_body = msgspec.convert(
             current | old_fields | {"form": current["form"] | old_fields["form"]}, EventIn, strict=False
         )
-        spec, _ = parse_event_spec(body, (await self._event_cache.latest(sale.id)).hashes, sale.spec)
+        unedited_spec, _ = parse_event_spec(
+            unedited_body, (await self._event_cache.latest(sale.id)).hashes, sale.spec
+        )
         # The sale as it would be without manual edits, normalized by parsing so that it is comparable.
-        last_synced = editable_fields(replace(sale, spec=spec))
+        last_synced = editable_fields(replace(sale, spec=unedited_spec))
         patch = {
             name: value
             for name, value in new_fields.items()
@@ -235,11 +239,16 @@ def pass_sale_fields(
         for ticket_type in ticket_types
         if ticket_type["card"]
     }
+    # A code that unlocks an occurrence's ticket type unlocks the passes whose visits book that type.
     codes = {
         name: [
-            code | {"categories": passes}
+            code | {"categories": pass_keys}
             for code in settings.codes.get(name, ())
-            if (passes := [key for key, ticket in ticket_key_by_pass.items() if ticket in code["categories"]])
+            if (
+                pass_keys := [
+                    key for key, ticket_key in ticket_key_by_pass.items() if ticket_key in code["categories"]
+                ]
+            )
         ]
         for name in _CODE_LISTS
     }
@@ -249,21 +258,26 @@ def pass_sale_fields(
     )
 
 
-def pass_tax(ticket: Mapping[str, Any], price_minor: int) -> dict[str, Any]:
-    """The VAT of a pass for this ticket. Parts with their own rate keep their share of the price."""
-    ticket_minor = ticket["price"]["amount_minor"]
+def pass_tax(ticket_type: Mapping[str, Any], price_minor: int) -> dict[str, Any]:
+    """Return the VAT of a pass whose visits book this ticket type.
+
+    Parts with their own rate keep their share: €2 for drinks in a €10 ticket become €18 in a €90 pass.
+    """
+    ticket_minor = ticket_type["price"]["amount_minor"]
     parts = [
         part | {"amount_minor": price_minor * part["amount_minor"] // ticket_minor}
-        for part in (ticket["tax_parts"] if ticket_minor else ())
+        for part in (ticket_type["tax_parts"] if ticket_minor else ())
     ]
-    return {"tax_percent": ticket["tax_percent"], "tax_parts": parts}
+    return {"tax_percent": ticket_type["tax_percent"], "tax_parts": parts}
 
 
 def _inherited_fields(occurrence: Mapping[str, Any], languages: Sequence[str]) -> dict[str, Any]:
     """The fields inherited from an occurrence. They include its questions, so that the holder does not have
     to answer them for every visit."""
     form = occurrence.get("form") or {}
+    # Skip questions for particular ticket types, because the sale has other types.
     questions = [question for question in form.get("questions", ()) if not question.get("categories")]
+    # Asks whether the buyer wants to use the pass before the legal withdrawal period ends.
     begin_question = {
         "key": BEGIN_EARLY_QUESTION,
         "kind": QuestionKind.BOOLEAN.value,
@@ -289,15 +303,22 @@ def _inherit_codes(settings: PassSaleSettings, occurrence: Mapping[str, Any]) ->
 
     Booking a visit asks for no code, so the code must be required when the pass is bought.
     """
-    codes = [(name, code) for name in _CODE_LISTS for code in occurrence.get(name, ())]
-    locked = {ticket_type["key"] for ticket_type in occurrence["categories"] if ticket_type.get("needs_code")}
+    codes = [(list_name, code) for list_name in _CODE_LISTS for code in occurrence.get(list_name, ())]
+    locked_keys = {
+        ticket_type["key"] for ticket_type in occurrence["categories"] if ticket_type.get("needs_code")
+    }
     # A code with `locks` is required for its ticket types, or for all types if it names none.
-    locked.update(key for _, code in codes if code["locks"] for key in code["categories"] or settings.tickets)
-    settings.locked = sorted(locked)
-    for name, code in codes:
-        if unlocked := locked.intersection(code["categories"] or (locked if code["locks"] else ())):
+    locked_keys.update(
+        key for _, code in codes if code["locks"] for key in code["categories"] or settings.tickets
+    )
+    settings.locked = sorted(locked_keys)
+    for list_name, code in codes:
+        # Codes that unlock nothing, such as mere discounts, are not inherited.
+        if unlocked_keys := locked_keys.intersection(
+            code["categories"] or (locked_keys if code["locks"] else ())
+        ):
             inherited = {field: code[field] for field in _CODE_FIELDS if field in code}
-            settings.codes.setdefault(name, []).append(inherited | {"categories": sorted(unlocked)})
+            settings.codes.setdefault(list_name, []).append(inherited | {"categories": sorted(unlocked_keys)})
 
 
 def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:
@@ -311,24 +332,27 @@ def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:
 
 
 def _synced_ticket_type(
-    ticket_type: dict[str, Any], old_settings: PassSaleSettings, new_settings: PassSaleSettings
+    pass_type: dict[str, Any], old_settings: PassSaleSettings, new_settings: PassSaleSettings
 ) -> dict[str, Any]:
     """Apply changed settings to a pass's ticket type: whether it needs an access code, and its VAT.
 
     The VAT is left alone if the organizer has set different rates on the pass.
     """
-    ticket_key = (ticket_type["card"] or {}).get("ticket", "")
-    if (is_locked := ticket_key in new_settings.locked) != (ticket_key in old_settings.locked):
-        ticket_type = ticket_type | {"needs_code": is_locked}
-    old_ticket, new_ticket = old_settings.tickets.get(ticket_key), new_settings.tickets.get(ticket_key)
+    visit_type_key = (pass_type["card"] or {}).get("ticket", "")
+    if (is_locked := visit_type_key in new_settings.locked) != (visit_type_key in old_settings.locked):
+        pass_type = pass_type | {"needs_code": is_locked}
+    old_visit_type, new_visit_type = (
+        old_settings.tickets.get(visit_type_key),
+        new_settings.tickets.get(visit_type_key),
+    )
     if (
-        old_ticket is None
-        or new_ticket is None
-        or old_ticket == new_ticket
-        or _tax_rates(old_ticket) != _tax_rates(ticket_type)
+        old_visit_type is None
+        or new_visit_type is None
+        or old_visit_type == new_visit_type
+        or _tax_rates(old_visit_type) != _tax_rates(pass_type)
     ):
-        return ticket_type
-    return ticket_type | pass_tax(new_ticket, ticket_type["price"]["amount_minor"])
+        return pass_type
+    return pass_type | pass_tax(new_visit_type, pass_type["price"]["amount_minor"])
 
 
 def _tax_rates(ticket_type: Mapping[str, Any]) -> set[float]:

@@ -1,12 +1,16 @@
-"""Books an occurrence of a series with one visit of a pass (a ticket for several visits; stored as `card`).
+"""Books an occurrence of a recurring event with one visit of a multi-visit pass.
 
-The pass and the occurrence belong to different events, whose commands may be decided by different processes.
-So the visit is first deducted from the pass, then a seat is requested, and the visit is returned (credited
-back) if the seat is refused or later cancelled.
+Ada has a ten-visit pass and books Tuesday's class. Her pass (`visit_pass`) and her `ticket` for Tuesday are
+registrations at two different events, so no single command can change both. Instead:
 
-A background worker checks each stored `Visit` until its outcome is final. Facts (the published results of
-commands) trigger earlier checks. Every step is idempotent and independent of the original HTTP request, so
-any process can finish a visit after a crash.
+1. A `Visit` is stored to track the progress.
+2. One command deducts the visit from the pass, which leaves nine.
+3. Another command requests the seat.
+4. If the seat is refused, or later cancelled in time, a third command returns the visit to the pass.
+
+The HTTP request normally runs these steps. Each step is idempotent, so a background worker can finish them
+after a crash. The worker also watches booked visits for cancellations: periodically, and at once when a fact
+(the published result of a command) concerns them.
 """
 
 from __future__ import annotations
@@ -162,6 +166,7 @@ class VisitStore:
 
         Before version 12 of the business rules, a ticket lost that reference when it was transferred.
         """
+        # A ticket that a pass pays for has no price of its own.
         if ticket.seats[0].price_minor:
             return False
         while (
@@ -227,6 +232,7 @@ class PassVisits:
             record = await self.records.get(organizer, visit_id)
             if record is None or record.value.refusal != FENCED:
                 break
+            # An HTTP header cannot contain a newline, so this key collides with no client's key.
             request = replace(request, key=request.key + "\n")
         if record is None:
             record = await self._create(request, visit_id, visit_pass, occurrence, choice)
@@ -245,7 +251,13 @@ class PassVisits:
         now_ms = self._clock.now_ms()
         seat_request = replace(request, route=ROUTE, key=f"{visit_pass.id}/{request.key}")
         command = self._submitter.command_id(seat_request, occurrence)
-        visit = Visit(visit_pass.id, visit_pass.event, event.id, event.spec.starts_ms(), command)
+        visit = Visit(
+            card=visit_pass.id,
+            sale=visit_pass.event,
+            date=event.id,
+            starts_ms=event.spec.starts_ms(),
+            command=command,
+        )
         visit.actor, visit.holder, visit.choice = request.actor, visit_pass.holder, choice
         envelope = await self._build_envelope(visit_id, visit, visit_pass, occurrence)
         # Fail before deducting the visit if the event's business rules are too old for this command.
@@ -275,7 +287,12 @@ class PassVisits:
             ticket = tickets.get(use.id)
             pass_id = ticket.visit.card if ticket is not None and ticket.visit else visit_pass.id
             visit = Visit(
-                pass_id, visit_pass.event, use.event, use.starts_ms, command="", stage=VisitStage.BOOKED
+                card=pass_id,
+                sale=visit_pass.event,
+                date=use.event,
+                starts_ms=use.starts_ms,
+                command="",
+                stage=VisitStage.BOOKED,
             )
             visit.registration = "" if ticket is None else ticket.id
             await self.records.add(
@@ -325,7 +342,7 @@ class PassVisits:
         return tuple(visit_ids)
 
     async def advance(self, record: Record[Visit]) -> Record[Visit]:
-        """Advance a visit as far as possible now, and return it."""
+        """Advance a visit as far as possible now, and return it. A `due_ms` of 0 ends the checks."""
         visit = deepcopy(record.value)
         due_ms = 0
         if visit.stage is VisitStage.TAKING:
@@ -344,6 +361,7 @@ class PassVisits:
         elif registration is not None and registration.status not in ACTIVE:
             if registration.visit:
                 self._to_recheck[fact.organizer, registration.visit.id] = None
+            # A pass has ended, so the tickets that it paid for may have to be cancelled.
             elif registration.card:
                 self._to_recheck |= {(fact.organizer, pass_id): None for pass_id in pass_ids(registration)}
             elif fact.kind is FactKind.REGISTRATION_CANCELLED and not registration.has_price():
@@ -406,6 +424,8 @@ class PassVisits:
         if status is EventStatus.CANCELLED or _is_cancelled_after_transfer(spec, ticket):
             return await self._return_visit(record, visit)
         visit_pass = await self._current_pass(record)
+        # It is too late to cancel the ticket. Check once more at the end, in case the occurrence is
+        # cancelled.
         if status is EventStatus.ENDED or (visit_pass is not None and now_ms >= spec.starts_ms()):
             return 0 if now_ms >= spec.ends_ms() else spec.ends_ms()
         if ticket.status in ACTIVE and not _covers(visit_pass, ticket):
@@ -450,8 +470,8 @@ class PassVisits:
         )
         # As in a rebooking, `moved` marks a cancellation that another mail announces.
         command = Cancel(ticket.id, moved=is_announced or UNSET)
-        name = f"{record.id}/cancel/{ticket.id}"
-        if await self._commands.submit_named(occurrence, command, "card", name) is None:
+        command_name = f"{record.id}/cancel/{ticket.id}"
+        if await self._commands.submit_named(occurrence, command, "card", command_name) is None:
             return False
         await self._queries.sync_reads()
         current = await self._current_ticket(record.value)
@@ -463,14 +483,18 @@ class PassVisits:
         Return 0 when done, or a retry time.
         """
         sale = await self._event_cache.latest(visit.sale)
-        tried = set[str]()
+        tried_pass_ids = set[str]()
         await self._queries.sync_reads()
-        while (visit_pass := await self._current_pass(record)) is not None and visit_pass.id not in tried:
+        # If the pass is transferred just before the command, the visit moves with it, so try the new pass
+        # too.
+        while (
+            visit_pass := await self._current_pass(record)
+        ) is not None and visit_pass.id not in tried_pass_ids:
             command = ReturnVisit(visit_pass.id, record.id)
-            name = f"{record.id}/return/{visit_pass.id}"
-            if await self._commands.submit_named(sale, command, "card", name) is None:
+            command_name = f"{record.id}/return/{visit_pass.id}"
+            if await self._commands.submit_named(sale, command, "card", command_name) is None:
                 return self._clock.now_ms() + _RETRY_MS
-            tried.add(visit_pass.id)
+            tried_pass_ids.add(visit_pass.id)
             await self._queries.sync_reads()
         visit.stage = VisitStage.RETURNED
         return 0
@@ -484,10 +508,10 @@ class PassVisits:
         result = await self._commands.submit_named(sale, command, "card", f"{record.id}/use")
         return None if result is None else result.decision
 
-    async def _load_occurrence(self, event: str) -> CachedEvent | None:
+    async def _load_occurrence(self, event_id: str) -> CachedEvent | None:
         """The occurrence's event; None if it was deleted."""
         try:
-            return await self._event_cache.latest(event)
+            return await self._event_cache.latest(event_id)
         except Problem as problem:
             if problem.code != Refusal.UNKNOWN_EVENT:
                 raise
@@ -540,15 +564,15 @@ class PassVisits:
     ) -> Envelope:
         """Build the command that registers for the occurrence, with the answers given when the pass was
         bought. Raises `Problem`."""
-        passes = pass_terms_of((await self._event_cache.find(visit.sale)).event.spec, visit_pass)
-        if not passes:
+        pass_terms = pass_terms_of((await self._event_cache.find(visit.sale)).event.spec, visit_pass)
+        if not pass_terms:
             raise Problem("no_card")
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         if (person := decrypted.person) is None:
             raise Problem("person_erased")
         choice = visit.choice or VisitIn(visit.date)
         ticket = SeatIn(
-            passes[0].ticket,
+            pass_terms[0].ticket,
             answers=person.seat_answers[0] if person.seat_answers else None,
             addons=choice.addons,
             slot=choice.slot,
@@ -562,6 +586,7 @@ class PassVisits:
         request = RequestIdentity(ROUTE, "", visit_id, is_key_generated=False, actor=visit.actor)
         source = Source.ORGANIZER if visit.actor is Actor.ORGANIZER else Source.PUBLIC
         envelope = None
+        # The occurrence may ask other questions than the pass did, so drop refused answers and try again.
         while envelope is None:
             try:
                 envelope = await self._register.build_envelope(

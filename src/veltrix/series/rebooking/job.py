@@ -1,8 +1,11 @@
 """The background job that rebooks a registration, that is, moves it to another occurrence of its series.
 
-The job first holds seats in a new registration at the target occurrence. A `LeaveOccurrence` command (the
-"departure") then ends the old registration, and a `JoinOccurrence` command hands its prices, discounts,
-refund terms and payments to the new registration (`domain/rules/rebooking.py`).
+Ada has paid for Tuesday's class and wants Friday's instead. The two are separate events, so no single command
+can move her. The job takes three steps:
+
+1. Hold seats on Friday in a `new` registration.
+2. Leave Tuesday (the departure). This ends the `old` registration, and sets its prices and money aside.
+3. Join Friday. This hands those prices and that money to the new registration.
 
 Progress is saved, so a crash leaves nobody with both occurrences or neither. Before the departure, the job
 may fail without effect. Afterwards it retries forever, because the money is in transit.
@@ -135,6 +138,7 @@ class RebookingJob:
             return 0
         if progress.departure.old_seats:
             leave_result = await self._leave(context, old, progress.departure)
+            # The old registration has changed since the departure was planned, so plan it again.
             if leave_result.decision.refusal is Refusal.VERSION_CONFLICT:
                 progress.departure = None
                 return 0
@@ -143,9 +147,9 @@ class RebookingJob:
         return await self._join(context, progress.departure, new)
 
     async def _catch_up(self, context: _Context, old: Registration) -> bool:
-        """Update the progress if the log is ahead of the job, as after a restore.
+        """Skip to the last step if `old` has already left for the target event, and return whether it has.
 
-        Return whether `old` has already left for the target event.
+        The job's saved progress can lag behind the registrations after a backup was restored.
         """
         if old.account is UNSET or (handover := old.account.rebooked) is None:
             return False
@@ -153,17 +157,19 @@ class RebookingJob:
         if new.event != context.params.to:
             return False
         is_paid = sum(funds.amount_minor for funds in handover.funds) >= sum(handover.prices_minor)
-        new_tickets = tuple(ticket.number for ticket in _tickets_with_addons(new))
+        new_ticket_numbers = tuple(ticket.number for ticket in _tickets_with_addons(new))
         context.progress.new_registration = new.id
         context.progress.departure = Departure(
-            old.version, old_seats=(), new_seats=new_tickets, confirm=is_paid
+            version=old.version, old_seats=(), new_seats=new_ticket_numbers, confirm=is_paid
         )
         return True
 
     async def _hold_seats(self, context: _Context, old: Registration) -> Registration:
+        """Claim `old`, so that no other job rebooks it, and create the new registration on hold."""
         target_id = context.params.to
-        booking = rebooking_booking_id(context.id)
+        booking_id = rebooking_booking_id(context.id)
         await self._replacements.claim(context.organizer, old, RebookingRecord(target_id, job=context.id))
+        # The new registration is copied from `old`, so put the chosen entry time into a local copy of it.
         if slot := context.params.slot:
             tickets = (
                 replace(ticket, slot=slot) if ticket.slot and not ticket.addon else ticket
@@ -175,7 +181,7 @@ class RebookingJob:
                 context,
                 old,
                 target_id,
-                partial(replace, booking=booking, order=order_of(old)),
+                partial(replace, booking=booking_id, order=order_of(old)),
                 None,
                 context.params.network,
             )
@@ -203,10 +209,10 @@ class RebookingJob:
             await self._abort(context, new)
         event = (await self._event_cache.latest(old.event)).event
         return Departure(
-            old.version,
-            tuple(ticket.number for ticket in old_tickets),
-            tuple(ticket.number for ticket in new_tickets),
-            keeps_confirmation(event, old),
+            version=old.version,
+            old_seats=tuple(ticket.number for ticket in old_tickets),
+            new_seats=tuple(ticket.number for ticket in new_tickets),
+            confirm=keeps_confirmation(event, old),
         )
 
     async def _leave(self, context: _Context, old: Registration, departure: Departure) -> DecidedCommand:
@@ -231,6 +237,7 @@ class RebookingJob:
         return outcome
 
     async def _join(self, context: _Context, departure: Departure, new: Registration) -> int | None:
+        """Record `new` as the replacement, and hand it what the departure set aside (`account.rebooked`)."""
         organizer = context.organizer
         progress = context.progress
         replacements = self._replacements
@@ -242,10 +249,10 @@ class RebookingJob:
         await self._refund_accounts.copy_to_rebooking(organizer, old, new, self._clock.now_ms())
         if has_joined(old, new):
             return None
-        arranged = tuple(ticket.arranged or None for ticket in _tickets_with_addons(old))
+        payment_arrangements = tuple(ticket.arranged or None for ticket in _tickets_with_addons(old))
         command = JoinOccurrence(
             new.id, new.person, departure.new_seats, old.account.rebooked, departure.confirm,
-            arranged if any(arranged) else UNSET,
+            payment_arrangements if any(payment_arrangements) else UNSET,
         )  # fmt: skip
         source, target = await self._event_cache.latest(old.event), await self._event_cache.latest(new.event)
         # Older versions of the business rules cannot carry over discounts and refund terms.
@@ -296,12 +303,14 @@ def has_joined(old: Registration, new: Registration) -> bool:
 
 def _moved_discount(ticket: Ticket, source: CachedEvent, target: CachedEvent) -> MovedDiscount:
     """Return a ticket's discount for the target event, where the same access code has a different hash."""
-    name = ticket.code
-    if name and (code := find_code(source.event.spec, name)) and code.encrypted:
-        name = resolve_code_name(target, source.hashes.decrypt_code(code.encrypted))
+    code_name = ticket.code
+    if code_name and (code := find_code(source.event.spec, code_name)) and code.encrypted:
+        code_name = resolve_code_name(target, source.hashes.decrypt_code(code.encrypted))
     # The `REBOOKED_PREFIX` prefix marks a code whose use stays counted at the original occurrence.
     return MovedDiscount(
-        name and REBOOKED_PREFIX + name.lstrip(REBOOKED_PREFIX), ticket.group_price, ticket.refunded_minor
+        code_name and REBOOKED_PREFIX + code_name.lstrip(REBOOKED_PREFIX),
+        ticket.group_price,
+        ticket.refunded_minor,
     )
 
 

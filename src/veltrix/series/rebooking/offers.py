@@ -1,8 +1,11 @@
 """Finds the occurrences of a series that a registration can be rebooked (moved) to, and starts the move.
 
-The API and the order page use `Rebookings`. A background job makes the move, and a stored record, the claim,
-prevents rebooking a registration twice. During an upgrade, an event may still run under older business rules
-without the journal (the record of money movements); the legacy job is used in that case.
+Ada cannot come to Tuesday's class. Her order page lists the `alternatives` that have room for her tickets.
+When she picks Friday, `rebook` starts a background job, waits for it, and returns her new registration. The
+job stores a claim on the old registration, which prevents a second rebooking and names the replacement.
+
+During an upgrade, an event may still run under older business rules, which lack the journal of money
+movements. A legacy job then makes the move, and cannot carry the old prices over.
 """
 
 from __future__ import annotations
@@ -138,7 +141,7 @@ class Rebookings:
         (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
         email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
         allows_duplicate = by_staff and not series.only_together
-        views = list[EventView]()
+        offers = list[EventView]()
         # The empty key stands for keeping the tickets' current entry times.
         slot_keys = ["", *(slot.key for slot in entry_times(event.spec, registration))]
         for occurrence in [
@@ -154,10 +157,11 @@ class Rebookings:
                 and await self._rules_can_move(registration, occurrence.event)
                 and (allows_duplicate or not await self._is_registered(occurrence.event, email))
             ):
-                views.append(view)
-            if len(views) == _OFFERS_MAX:
+                offers.append(view)
+            if len(offers) == _OFFERS_MAX:
                 break
-        return views if views or not series.only_together else None
+        # An empty list would present a course as rebookable, although it has no occurrence to offer.
+        return offers if offers or not series.only_together else None
 
     async def find_replacement(self, organizer: str, registration: Registration) -> Registration | None:
         """The registration that replaced this one by rebooking."""
@@ -166,63 +170,69 @@ class Rebookings:
             return None
         return await self._ports.queries.registration(claim.value.registration)
 
-    async def _rules_can_move(self, registration: Registration, event: str) -> bool:
+    async def _rules_can_move(self, registration: Registration, event_id: str) -> bool:
         """Return whether the event's version of the business rules can rebook the registration.
 
         Tickets that were transferred or have terms `arranged` by staff require a version with the journal.
         """
         if all(ticket.passed_on is UNSET and ticket.arranged is UNSET for ticket in registration.seats):
             return True
-        return await self._has_journal(event)
+        return await self._has_journal(event_id)
 
-    async def _has_journal(self, event: str) -> bool:
-        return await self._gateway.has_journal((await self._event_cache.find(event)).partition)
+    async def _has_journal(self, event_id: str) -> bool:
+        return await self._gateway.has_journal((await self._event_cache.find(event_id)).partition)
 
     async def _policy_allows(
-        self, view: EventView, event: Event, registration: Registration, *, by_staff: bool
+        self, target: EventView, source: Event, registration: Registration, *, by_staff: bool
     ) -> bool:
         """Return whether rebooking to this occurrence is permitted.
 
         Buyers cannot move to a higher regular price, or to a date whose sale has not begun or was stopped.
         Staff can, as far as the rules version supports it.
         """
-        spec = view.event.spec
+        spec = target.event.spec
         tickets = registration.active_tickets()
         now_ms = self._ports.clock.now_ms()
-        keeps_prices = await self._has_journal(event.id) and await self._has_journal(view.event.id)
+        keeps_prices = await self._has_journal(source.id) and await self._has_journal(target.event.id)
         allows_any_price_step = keeps_prices and await self._gateway.has_rules(
-            view.partition, Fix.ANY_PRICE_STEP.since
+            target.partition, Fix.ANY_PRICE_STEP.since
         )
-        if view.event.status is not EventStatus.OPEN and not (by_staff and allows_any_price_step):
+        if target.event.status is not EventStatus.OPEN and not (by_staff and allows_any_price_step):
             return False
-        for ticket, key in zip(
-            tickets, ticket_types_at(view, (ticket.category for ticket in tickets)), strict=True
+        for ticket, target_type_key in zip(
+            tickets, ticket_types_at(target, (ticket.category for ticket in tickets)), strict=True
         ):
-            ticket_type, old_ticket_type = spec.ticket_type(key), event.spec.ticket_type(key)
-            assert ticket_type is not None, "the check for room has found this ticket type"
-            if key != ticket.category and not allows_any_price_step:
+            target_type, source_type = (
+                spec.ticket_type(target_type_key),
+                source.spec.ticket_type(target_type_key),
+            )
+            assert target_type is not None, "the check for room has found this ticket type"
+            # The target offers another price step, such as regular instead of early bird.
+            if target_type_key != ticket.category and not allows_any_price_step:
                 return False
             if (
                 not keeps_prices
-                and ticket_type.minimum_minor is None
-                and ticket_type.price_minor != ticket.price_minor
+                and target_type.minimum_minor is None
+                and target_type.price_minor != ticket.price_minor
             ):
                 return False
-            # `covered_minor` is the price that a payment arrangement replaced.
+            # The target may cost as much as the ticket did, or as its type does at the old occurrence. A €20
+            # ticket bought for €15 with a code can thus move to another €20 date. `covered_minor` is the
+            # price that a payment arrangement by staff replaced.
             allowed_minor = max(
                 ticket.price_minor + ticket.covered_minor,
-                _regular_minor(old_ticket_type) if old_ticket_type else 0,
+                _regular_minor(source_type) if source_type else 0,
             )
-            if not by_staff and _regular_minor(ticket_type) > allowed_minor:
+            if not by_staff and _regular_minor(target_type) > allowed_minor:
                 return False
         return by_staff or min((window.opens_ms or 0 for window in spec.windows), default=0) <= now_ms
 
-    async def _is_registered(self, event: str, email: str) -> bool:
+    async def _is_registered(self, event_id: str, email: str) -> bool:
         """Whether this address already has an active registration for the event."""
         if not email:
             return False
-        cached_event = await self._event_cache.find(event)
-        query = Filter(event, ACTIVE, cached_event.hashes.person(email))
+        cached_event = await self._event_cache.find(event_id)
+        query = Filter(event_id, ACTIVE, cached_event.hashes.person(email))
         return bool(await self._ports.queries.registrations(query, after=-1, limit=1))
 
     async def rebook(
@@ -293,10 +303,10 @@ class Rebookings:
         """The job of an earlier request for the same rebooking, unless it has failed."""
         if event.spec.series is None:
             return None
-        key = series_api_key(event.organizer, event.spec.series.id)
+        api_key = series_api_key(event.organizer, event.spec.series.id)
         for kind, _, job_key in self._job_arguments(registration, target_id):
             for attempt in range(_ATTEMPTS_MAX):
-                job_id = JobRunner.id_of(key, kind, event.id, _attempt_key(job_key, attempt))
+                job_id = JobRunner.id_of(api_key, kind, event.id, _attempt_key(job_key, attempt))
                 job = await self._jobs.records.get(event.organizer, job_id)
                 if job is None:
                     break
@@ -312,8 +322,9 @@ class Rebookings:
         network: str | UnsetType = UNSET,
         slot: str | UnsetType = UNSET,
     ) -> Record[Job]:
+        """Start the job, or return it if it exists. A failed job keeps its key, so attempts are numbered."""
         assert event.spec.series is not None, "only occurrences of a series can be rebooked"
-        key = series_api_key(event.organizer, event.spec.series.id)
+        api_key = series_api_key(event.organizer, event.spec.series.id)
         partitions = [
             (await self._event_cache.find(event_id)).partition for event_id in (event.id, target_id)
         ]
@@ -325,13 +336,13 @@ class Rebookings:
             if isinstance(params, RebookingParams):  # an earlier attempt may have come from another network
                 # An existing job must be restarted with its stored params (`Job.order`).
                 existing_job = await self._jobs.records.get(
-                    event.organizer, JobRunner.id_of(key, kind, event.id, attempt_key)
+                    event.organizer, JobRunner.id_of(api_key, kind, event.id, attempt_key)
                 )
                 params.network = (
                     network if existing_job is None else existing_job.value.order.get("network", UNSET)
                 )
                 params.slot = slot if existing_job is None else existing_job.value.order.get("slot", UNSET)
-            job = await self._jobs.start(key, kind, params, event=event.id, dedup_key=attempt_key)
+            job = await self._jobs.start(api_key, kind, params, event=event.id, dedup_key=attempt_key)
             if job.value.status not in _UNSUCCESSFUL:
                 return job  # a failed job is an earlier attempt, so the loop tries the next key
         raise Problem("date_taken")
@@ -340,14 +351,23 @@ class Rebookings:
         self, registration: Registration, target_id: str
     ) -> tuple[_JobArguments, _JobArguments]:
         """The kind, params and idempotency key of the current job, and of the legacy one."""
-        old, holder = registration.id, registration.holder
+        registration_id, holder_version = registration.id, registration.holder
         return (
-            (self.job_kind, RebookingParams(old, holder, target_id), f"{old} {holder} {target_id}"),
-            (self.legacy_job_kind, LegacyParams(old, target_id), f"{old} {target_id}"),
+            (
+                self.job_kind,
+                RebookingParams(registration_id, holder_version, target_id),
+                f"{registration_id} {holder_version} {target_id}",
+            ),
+            (
+                self.legacy_job_kind,
+                LegacyParams(registration_id, target_id),
+                f"{registration_id} {target_id}",
+            ),
         )
 
 
 def _regular_minor(ticket_type: TicketType) -> int:
+    """Return the price before discounts, or the minimum if buyers choose what to pay."""
     return ticket_type.price_minor if ticket_type.minimum_minor is None else ticket_type.minimum_minor
 
 
@@ -388,18 +408,19 @@ def _has_room_for(view: EventView, registration: Registration, now_ms: int, slot
     tickets = registration.active_tickets()
     if view.event.status not in PUBLISHED_STATUSES or spec.starts_ms() <= now_ms or view.waiting:
         return False
-    free = {pool.key: pool.free for pool in view.pools}
-    for ticket, key in zip(
+    # Take each ticket from its capacities (pools) and its slot. A negative rest means that one is too small.
+    free_by_key = {pool.key: pool.free for pool in view.pools}
+    for ticket, type_key in zip(
         tickets, ticket_types_at(view, (ticket.category for ticket in tickets)), strict=True
     ):
-        ticket_type = spec.ticket_type(key)
+        ticket_type = spec.ticket_type(type_key)
         if ticket_type is None or ticket_type.currency != ticket.currency:
             return False
         if ticket.slot:
             slot = find_slot(spec, slot_key if slot_key and not ticket.addon else ticket.slot)
-            if slot is None or slot.is_closed or key not in slot.row.categories:
+            if slot is None or slot.is_closed or type_key not in slot.row.categories:
                 return False
-            free[slot.key] = free.get(slot.key, view.free_in(slot)) - 1
+            free_by_key[slot.key] = free_by_key.get(slot.key, view.free_in(slot)) - 1
         for pool in ticket_type.pools:
-            free[pool] = free.get(pool, 0) - 1
-    return bool(tickets) and min(free.values(), default=0) >= 0 and occupancy_of(view).free > 0
+            free_by_key[pool] = free_by_key.get(pool, 0) - 1
+    return bool(tickets) and min(free_by_key.values(), default=0) >= 0 and occupancy_of(view).free > 0

@@ -1,10 +1,12 @@
 """Moves a registration to another occurrence of its series in the way that release 0.7.0 does.
 
-This job finishes rebookings that 0.7.0 started, and serves events whose business rules predate the journal
-(the record of money movements). All other rebookings use `job.py`.
+To move a paid €20 ticket from Tuesday to Friday, the job holds a seat in a `new` registration for Friday,
+records a payment of -€20 on the `old` registration and of €20 on the new one, confirms the new one, and
+cancels the old one.
 
-The job holds seats at the new occurrence, moves each payment by a debit and a credit, confirms the hold,
-requests an invoice, and cancels the old registration. Release 0.7.0 must be able to continue it at any step.
+The job exists for upgrades: it finishes rebookings that 0.7.0 started, and serves events that still run under
+older business rules. Release 0.7.0 must be able to continue it at any step. All other rebookings use
+`job.py`.
 """
 
 from __future__ import annotations
@@ -105,13 +107,13 @@ class LegacyRebookingJob:
         """
         progress = context.progress
         old = await self._replacements.load(context.params.registration)
-        event = (await self._event_cache.latest(old.event)).event
+        old_event = (await self._event_cache.latest(old.event)).event
         if not progress.new_registration:
-            progress.confirmed = keeps_confirmation(event, old)
+            progress.confirmed = keeps_confirmation(old_event, old)
             progress.new_registration = (await self._claim_and_register(context, old)).id
             return 0
         if progress.payments is UNSET:
-            self._list_payments(progress, event, old)
+            self._list_payments(progress, old_event, old)
             return 0
         new = await self._replacements.load(progress.new_registration)
         await self._move_payments(context, old, new)
@@ -120,32 +122,51 @@ class LegacyRebookingJob:
         if progress.confirmed and new.status is RegistrationStatus.HELD:
             await self._submit(context, new, ConfirmHold(new.id), "confirm")
         # Issue the invoice that `_deferred_invoice` postponed. `box` holds the encrypted buyer details.
-        if (request := new.invoice_wish) is not UNSET and request.together:
-            command = IssueInvoice(new.id, request.prefix, request.language, request.box)
+        if (invoice_request := new.invoice_wish) is not UNSET and invoice_request.together:
+            command = IssueInvoice(
+                new.id, invoice_request.prefix, invoice_request.language, invoice_request.box
+            )
             await self._submit(context, new, command, "invoice")
-        if event.status is not EventStatus.CANCELLED and old.status in ACTIVE:
+        if old_event.status is not EventStatus.CANCELLED and old.status in ACTIVE:
             await self._submit(context, old, Cancel(old.id, moved=True), "cancel")
         if progress.payments:
-            await self._cancel_transferred_meanwhile(context, event, new)
+            await self._cancel_transferred_meanwhile(context, old_event, new)
         return None
 
     async def _cancel_transferred_meanwhile(self, context: _Context, event: Event, new: Registration) -> None:
-        """Cancel the tickets that were transferred after their money had left for the new occurrence."""
+        """Cancel tickets that the holder gave to somebody else after their money had left for the new date.
+
+        Such a ticket has become a registration of its own, which is unpaid and no older than `new`. It would
+        otherwise survive the cancellation of the old registration.
+        """
         old = await self._replacements.load(context.params.registration)
-        for ticket_id in transferred_registration_ids(old):
-            ticket = await self._replacements.find(ticket_id)
-            if ticket is None or ticket.status not in ACTIVE or ticket.decided_ms < new.decided_ms:
+        for registration_id in transferred_registration_ids(old):
+            recipient_registration = await self._replacements.find(registration_id)
+            if (
+                recipient_registration is None
+                or recipient_registration.status not in ACTIVE
+                or recipient_registration.decided_ms < new.decided_ms
+            ):
                 continue
-            if not statement_of(event, ticket).paid_minor:
-                await self._submit(context, ticket, Cancel(ticket.id), f"cancel-{ticket_id}")
+            if not statement_of(event, recipient_registration).paid_minor:
+                await self._submit(
+                    context,
+                    recipient_registration,
+                    Cancel(recipient_registration.id),
+                    f"cancel-{registration_id}",
+                )
 
     async def _claim_and_register(self, context: _Context, old: Registration) -> Registration:
+        """Claim `old`, so that it is not rebooked twice, and create its replacement. Raises `Problem`."""
         organizer = context.organizer
         target_id = context.params.to
         replacements = self._replacements
         claim = await replacements.claim(organizer, old, RebookingRecord(target_id))
 
         def amend_command(command: Register) -> Register:
+            """Keep a registration that will be confirmed on hold, by a booking id, until its money has
+            moved.
+            """
             if not context.progress.confirmed:
                 return command
             return replace(
@@ -155,6 +176,7 @@ class LegacyRebookingJob:
         try:
             buyer = await self._find_buyer(old) if _is_invoice_recipient(old) else None
             new = await replacements.register(context, old, target_id, amend_command, buyer)
+            # A place on the waitlist is no replacement for a seat.
             if new.status not in SEATED:
                 await self._submit(context, new, Cancel(new.id), "leave")
                 raise Problem("date_taken")
@@ -172,14 +194,21 @@ class LegacyRebookingJob:
         now_ms = self._clock.now_ms()
         today = local_day(now_ms, zone).isoformat()
         # `held_minor` is the part that was not refunded; of that, `sending_minor` is being refunded now.
-        lines = [line for line in statement_of(event, old).payments if line.held_minor > line.sending_minor]
-        progress.payments = [
-            (line.payment.source, line.held_minor - line.sending_minor, line.payment.reference)
-            for line in lines
+        payment_balances = [
+            balance
+            for balance in statement_of(event, old).payments
+            if balance.held_minor > balance.sending_minor
         ]
-        progress.of_previous_holder = [index for index, line in enumerate(lines) if line.by_previous_holder]
+        progress.payments = [
+            (balance.payment.source, balance.held_minor - balance.sending_minor, balance.payment.reference)
+            for balance in payment_balances
+        ]
+        progress.of_previous_holder = [
+            index for index, balance in enumerate(payment_balances) if balance.by_previous_holder
+        ]
         days = [
-            line.payment.day or local_day(line.payment.at_ms or now_ms, zone).isoformat() for line in lines
+            balance.payment.day or local_day(balance.payment.at_ms or now_ms, zone).isoformat()
+            for balance in payment_balances
         ]
         progress.days = ["" if day == today else day for day in days]
 
@@ -218,15 +247,21 @@ def _is_invoice_recipient(registration: Registration) -> bool:
     """Return whether the registration's invoice, issued or requested, is addressed to its current holder."""
     if not registration.invoices:
         return not registration.is_passed_on
-    last = registration.invoices[-1]
-    return not last.received and registration.is_current_holder(last.holder)
+    last_invoice = registration.invoices[-1]
+    return not last_invoice.received and registration.is_current_holder(last_invoice.holder)
 
 
 def _deferred_invoice(command: Register, old: Registration) -> InvoiceWish | UnsetType:
     """Defer the invoice until the payments have been moved. For a bank transfer it would otherwise be issued
     during the hold, and demand the money again."""
-    request = command.invoice
+    invoice_request = command.invoice
     has_price = any(ticket.price_minor for ticket in old.active_tickets())
-    if request is UNSET or request.receipt or command.payment is not PaymentMethod.TRANSFER or not has_price:
-        return request
-    return replace(request, together=True)
+    if (
+        invoice_request is UNSET
+        or invoice_request.receipt
+        or command.payment is not PaymentMethod.TRANSFER
+        or not has_price
+    ):
+        return invoice_request
+    # With `together`, the invoice waits for the `IssueInvoice` command in `step`.
+    return replace(invoice_request, together=True)

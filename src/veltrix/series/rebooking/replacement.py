@@ -1,8 +1,10 @@
 """Creates the replacement registration for a rebooking (a move to another occurrence of a series).
 
-The replacement has the same attendees, tickets, answers and refund deadlines as the old registration. The
-rebooking jobs call this module; `Problem("overloaded")` makes them retry the step, and
-`Problem("date_taken")` makes them fail. In stored fields, `seats` are tickets and `spots` are reserved seats.
+When Ada moves from Tuesday's class to Friday's, a background job calls `Replacements.register`. It rebuilds
+her request from the `old` registration, with the same attendees, tickets and answers, and submits it for
+Friday on the organizer's behalf. Moving the money and ending the old registration are left to the job.
+
+`Problem("overloaded")` makes the job retry its step, and `Problem("date_taken")` makes it fail.
 """
 
 from __future__ import annotations
@@ -161,26 +163,31 @@ class Replacements:
         return await self._ports.queries.registration(registration_id)
 
     async def add_to_booking(self, organizer: str, old: Registration, new: Registration) -> None:
-        """Link the new registration to the old registration's multi-date booking, unless `old` was
-        transferred.
+        """If `old` was bought together with other dates (a booking), link `new` to that purchase.
+
+        `new` has a booking of its own, whose `instead_of` names the original one even after several
+        rebookings. A ticket that was transferred to somebody else is not linked.
         """
         if old.booking is UNSET or old.is_passed_on or new.booking is UNSET:
             return
         old_booking = await self._bookings.get(organizer, old.booking)
-        original = old.booking if old_booking is None else old_booking.value.instead_of or old.booking
+        original_booking_id = (
+            old.booking if old_booking is None else old_booking.value.instead_of or old.booking
+        )
         booking = Booking(
             [BookingEntry(new.event, command="", registration=new.id)],
             BookingStage.CONFIRMED,
-            instead_of=original,
+            instead_of=original_booking_id,
         )
         await self._bookings.add(
             self._bookings.new(organizer, new.booking, booking, self._ports.clock.now_ms())
         )
 
     async def refunds_from_ms(self, registration: Registration, event: Event) -> int | None:
-        """Return the start time to which refund deadlines stay anchored after a rebooking.
+        """Return the start time from which refund deadlines count after a rebooking; None for the new start.
 
-        The anchor prevents regaining an expired refund by moving to a later occurrence. Return None if no
+        Suppose that refunds end a week before the start. Somebody who moves tomorrow's ticket to next month
+        must not regain the refund, so the deadlines stay anchored to tomorrow. No anchor is needed if no
         refund has expired. In a course (a series sold only as a whole), the anchor is always the first
         occurrence.
         """
@@ -223,8 +230,9 @@ class Replacements:
         )  # fmt: skip
         await self._submitter.mail_limit.mark_rebooking(envelope, old)
         assert isinstance(envelope.body, Register)
-        if target.event.spec.hall and (seats := old.reserved_seats()):
-            envelope.body.spots = tuple(seats.get(ticket.number) for ticket in old.tickets())
+        # Ask for the same reserved seats in the target's seating plan.
+        if target.event.spec.hall and (seat_by_ticket_number := old.reserved_seats()):
+            envelope.body.spots = tuple(seat_by_ticket_number.get(ticket.number) for ticket in old.tickets())
         was_at_door = old.payment and old.payment.method is PaymentMethod.AT_DOOR
         if was_at_door and old.seats[0].arranged and target.event.spec.payment and not body.payment:
             # Keep it a box office sale, which may be paid at the door even if buyers are not offered that.
@@ -288,6 +296,7 @@ def _request_body(
     for index, ticket in enumerate(registration.seats):
         if not ticket.active or ticket.addon is not UNSET:
             continue
+        # A holder whose data is stored separately takes precedence over what the buyer entered at checkout.
         guest = decrypted.seats.get(ticket.number)
         addons = active_addons(registration, ticket.number)
         attendee = guest or attendees.get(index)

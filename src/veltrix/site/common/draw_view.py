@@ -1,6 +1,11 @@
 """View models and status texts for a draw (a lottery for tickets) on event and order pages.
 
-An entry is an order's participation in the draw, and the beacon is the public source of randomness.
+Until a deadline, each order is only an entry in the draw. It gets on the list of participants (`listed`) if
+it is placed, and its e-mail address verified, in time. The draw then gives each listed entry a random rank
+(`place`), optionally using a public source of randomness, the beacon. Seats go to the entries in rank order,
+and those who get none may move up from the waitlist later.
+
+`event.spec.draw` has the draw's settings, and `event.draw` its progress.
 """
 
 from __future__ import annotations
@@ -21,16 +26,15 @@ BEFORE_RESULT: Final = frozenset({RegistrationStatus.UNVERIFIED, RegistrationSta
 
 
 class DrawView(NamedTuple):
-    """A draw on the event page.
-
-    `closes` is the entry deadline, and `path` the page that explains the draw.
-    """
+    """A draw on the event page."""
 
     is_open: bool
     is_done: bool
     closes: str
+    """The formatted entry deadline."""
     has_beacon: bool
     path: str
+    """The path of the page that explains the draw."""
 
 
 class FollowedDraw(NamedTuple):
@@ -69,7 +73,11 @@ def draw_view(event: Event, fmt: Formatter) -> DrawView | None:
     phase = event.draw_phase(fmt.now_ms)
     closes = event_moment(min(draw.closes_ms, _registration_ends_ms(event.spec)), event.spec, fmt)
     return DrawView(
-        phase is DrawPhase.OPEN, phase is DrawPhase.DONE, closes, draw.beacon, draw_page_path(event)
+        is_open=phase is DrawPhase.OPEN,
+        is_done=phase is DrawPhase.DONE,
+        closes=closes,
+        has_beacon=draw.beacon,
+        path=draw_page_path(event),
     )
 
 
@@ -88,13 +96,12 @@ def followed_draw(event: Event, now_ms: int) -> FollowedDraw | None:
     closes_ms = event.spec.draw.closes_ms
     is_open = event.draw_phase(now_ms) is DrawPhase.OPEN
     phase = DrawPhase.OPEN if is_open else DrawPhase.CLOSED
-    return FollowedDraw(f"/v1/events/{event.id}/draw", phase, rfc3339(closes_ms))
+    return FollowedDraw(path=f"/v1/events/{event.id}/draw", phase=phase, closes_at=rfc3339(closes_ms))
 
 
 def has_won(registration: Registration, event: Event) -> bool:
-    """Return whether the holder won in the draw itself.
-
-    Protocol version 1 stores no outcome, so it is inferred.
+    """Return whether the holder got seats in the draw itself, not from the waitlist or by a ticket
+    transfer.
     """
     entry = registration.entry
     progress = event.draw
@@ -106,6 +113,8 @@ def has_won(registration: Registration, event: Event) -> bool:
         return False
     if entry.outcome:
         return entry.outcome is EntryOutcome.WON
+    # Draws of protocol version 1 store no outcome. Their winners are those who have seats while the draw runs
+    # or, afterwards, rank no lower than the last winner.
     return progress.finished_ms is None or entry.place <= (progress.last_seated_place or 0)
 
 
@@ -116,24 +125,25 @@ def entry_view(registration: Registration, event: Event, fmt: Formatter) -> Entr
     if draw is None or not entry or event.status is EventStatus.CANCELLED:
         return None
     is_open = event.draw_phase(fmt.now_ms) is DrawPhase.OPEN
-    place = drawn_place(registration)
+    rank = drawn_place(registration)
     entry_texts = texts(fmt.language, "pages")["entry"]
     why_waiting = ""
     is_winner = has_won(registration, event)
     # The last rank that got seats. Until the draw has finished, the entry's own rank stands in for it.
-    last_winning_rank = (progress.last_seated_place or 0) if progress and progress.finished_ms else place
-    if place and registration.status is RegistrationStatus.WAITLISTED:
-        seats_ran_out = 0 < last_winning_rank < place
+    last_winning_rank = (progress.last_seated_place or 0) if progress and progress.finished_ms else rank
+    if rank and registration.status is RegistrationStatus.WAITLISTED:
+        # If a worse rank still won, seats were left at this entry's turn, but too few for its tickets.
+        seats_ran_out = 0 < last_winning_rank < rank
         why_waiting = entry_texts["last_seated" if seats_ran_out else "too_few"].format(
             place=fmt.count(last_winning_rank)
         )
     return EntryView(
         code=short_entry(entry_id(registration.id)) if entry.listed else "",
         time=event_moment(draw.closes_ms, event.spec, fmt) if is_open else "",
-        place=fmt.count(place) if place and registration.status in ACTIVE else "",
+        place=fmt.count(rank) if rank and registration.status in ACTIVE else "",
         entries=fmt.count(progress.entries) if progress else "",
         has_won=is_winner,
-        has_moved_up=bool(place)
+        has_moved_up=bool(rank)
         and registration.status in SEATED
         and not (is_winner or registration.is_passed_on),
         why_waiting=why_waiting,
@@ -149,6 +159,7 @@ def is_withdrawn_entry(registration: Registration, event: Event) -> bool:
     finished_ms = event.draw and event.draw.finished_ms
     if registration.status is not RegistrationStatus.CANCELLED or not entry or entry.place:
         return False
+    # An unlisted entry never gets a rank, so only the time of its cancellation tells.
     return entry.listed or not finished_ms or registration.changed_ms <= finished_ms
 
 

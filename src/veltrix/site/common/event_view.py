@@ -1,11 +1,12 @@
 """Builds the view model of an event's public page: texts in the visitor's language, and what is on sale now.
 
-`spec.categories` are the ticket types, and pools are the capacities that they share. A price step is a ticket
-type that follows another, as a regular price follows an early-bird price. A draw is a ticket lottery.
+`event_view` combines the event's settings (`spec`) with the free seats of its capacities (`pools`). A ticket
+whose price rises is stored as several ticket types, its price steps: "regular" follows "early bird". If one
+early-bird ticket is left, an order for two needs both steps.
 
-`terms_fingerprint` and `describe_changes` detect that the event changed while a visitor filled in the form.
-For this, the form has a hidden field with hashes of the displayed terms. The field is not signed, because
-tampering with it only affects the visitor's own warning.
+The event may change while a visitor fills in the form. The form therefore has a hidden field with hashes of
+the displayed terms (`terms_fingerprint`), from which `describe_changes` produces warnings such as a changed
+price. The field is not signed, because tampering with it only affects the visitor's own warning.
 """
 
 from __future__ import annotations
@@ -55,13 +56,13 @@ _FULL_PERCENT: Final = 100
 
 
 class PaymentOption(NamedTuple):
-    """A payment method in the form: its form value, label and explanation. `only` is the text to show if it
-    is the only method."""
+    """A payment method in the form."""
 
     value: str
     title: str
     hint: str
     only: str
+    """The text to show instead of a choice if this is the only method."""
 
 
 class EventPageView(NamedTuple):
@@ -73,9 +74,11 @@ class EventPageView(NamedTuple):
     description: Markup
     venue: str
     tickets: list[TicketTypeView]
+    """The displayed ticket types without add-ons, whether or not they are on sale."""
     on_sale: list[TicketTypeView]
     addons: list[TicketTypeView]
     timed_addons: list[TicketTypeView]
+    """The add-ons that are booked for a time slot."""
     waitlist: int
     """The maximum length of the waitlist; 0 if there is no waitlist."""
     closed: str
@@ -104,6 +107,7 @@ class EventPageView(NamedTuple):
     names: bool
     """Whether the form asks for the name of each ticket's attendee."""
     draw: DrawView | None
+    """The lottery that allocates the tickets, if any."""
     announcements: list[Announcement]
 
     @property
@@ -118,6 +122,7 @@ class EventPageView(NamedTuple):
 
     def ticket_of(self, type_key: str) -> str:
         """Return the key of the ticket type on sale that has this price step, or ""."""
+        # Prefer the step itself if it is on sale.
         tickets = sorted(self.on_sale, key=lambda ticket: ticket.key != type_key)
         return next((ticket.key for ticket in tickets if type_key in ticket.steps), "")
 
@@ -203,7 +208,7 @@ def event_view(
         opens=opens,
         opens_in_ms=max(0, (opens_ms or 0) - now_ms),
         takes_code=bool(spec.access_codes or spec.code_batches),
-        needs_code="" in locked_ticket_types(spec),
+        needs_code="" in locked_ticket_types(spec),  # "" stands for the whole event
         ways_to_pay=_payment_options(spec, language, now_ms, waits=waits),
         form_version=spec.form.version,
         questions=question_views(spec.form, QuestionScope.REGISTRATION, language),
@@ -228,6 +233,7 @@ def _ticket_type_views(
 ) -> list[TicketTypeView]:
     if not awaits_draw(event):
         return TicketTypeViewBuilder(event.spec, language, now_ms, pools, waiting, code).views()
+    # Everybody may enter a lottery, so treat all seats as free and show no notes on availability.
     empty_pools = [replace(pool, free=pool.capacity) for pool in pools]
     views = TicketTypeViewBuilder(event.spec, language, now_ms, empty_pools, 0, code).views()
     return [view._replace(note="") if view.offer in ON_SALE else view for view in views]
@@ -246,21 +252,22 @@ def cancellation_policy_text(
 ) -> str:
     """The cancellation policy as text: deadline and refund. A free event states only a deadline. For a
     `course`, the first occurrence determines the policy."""
-    ends_ms = spec.cancellation_deadline_ms()
+    deadline_ms = spec.cancellation_deadline_ms()
     refund_steps = current_refund_terms(spec)
     text = texts(language, "pages")
     fmt = Formatter(language, now_ms, read_later=True)
     has_prices = any(ticket_type.may_cost for ticket_type in spec.categories) and not spec.sells_passes
+    # Buyers cannot cancel at all.
     if not spec.returning or (course is not None and not course.returns_ms):
         return str(text["returning_never"]) if has_prices else ""
     if course is not None:
-        ends_ms = course.returns_ms
+        deadline_ms = course.returns_ms
         refund_steps = cap_refund_deadlines(
-            current_refund_terms(spec, spec.starts_ms() - course.starts_ms), ends_ms
+            current_refund_terms(spec, spec.starts_ms() - course.starts_ms), deadline_ms
         )
-    if ends_ms is not None and now_ms >= ends_ms:
+    if deadline_ms is not None and now_ms >= deadline_ms:
         return str(text["returning_over"])
-    steps = [
+    sentences = [
         text["policy_full" if step.percent == _FULL_PERCENT else "policy_part"].format(
             percent=format_percent(100 * step.percent, language),
             deadline=fmt.deadline(step.until_ms, spec.time_zone),
@@ -269,15 +276,17 @@ def cancellation_policy_text(
         if now_ms < step.until_ms
     ]
     if refund_steps:
-        return " ".join(steps or [text["policy_none"]])
-    if ends_ms is None:
+        return " ".join(sentences or [text["policy_none"]])
+    if deadline_ms is None:
         return ""
-    return str(text["returning_until"].format(deadline=fmt.deadline(ends_ms, spec.time_zone)))
+    return str(text["returning_until"].format(deadline=fmt.deadline(deadline_ms, spec.time_zone)))
 
 
 def bank_transfer_is_late(spec: EventSpec, now_ms: int) -> bool:
-    """Whether a bank transfer made now may arrive only after the event has begun. Never true for passes,
-    or for a course that has begun."""
+    """Whether a bank transfer made now may arrive only after the event has begun.
+
+    The start is irrelevant when buying a multi-visit pass, or joining a multi-day event that has begun.
+    """
     if spec.days and spec.starts_ms() <= now_ms:
         return False
     return not spec.sells_passes and now_ms > spec.starts_ms() - limits.TRANSFER_TAKES_MS
@@ -294,10 +303,10 @@ def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool
     if terms.online is not None:
         options.append(
             PaymentOption(
-                PaymentMethod.ONLINE.value,
-                text["pay_by_card"],
-                text["pay_by_card_hint"],
-                text["pay_online_only"],
+                value=PaymentMethod.ONLINE.value,
+                title=text["pay_by_card"],
+                hint=text["pay_by_card_hint"],
+                only=text["pay_online_only"],
             )
         )
     if terms.transfer is not None and offers_transfer(spec, now_ms):
@@ -311,12 +320,21 @@ def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool
             text[f"pay_transfer_{kind}"].format(deadline=deadline) + late_warning for kind in ("hint", "only")
         )
         options.append(
-            PaymentOption(PaymentMethod.TRANSFER.value, text["pay_transfer"], hint, sole_method_text)
+            PaymentOption(
+                value=PaymentMethod.TRANSFER.value,
+                title=text["pay_transfer"],
+                hint=hint,
+                only=sole_method_text,
+            )
         )
     if terms.at_door:
         at_door = PaymentOption(
-            PaymentMethod.AT_DOOR.value, text["pay_at_door"], "", text["pay_at_door_only"]
+            value=PaymentMethod.AT_DOOR.value,
+            title=text["pay_at_door"],
+            hint="",
+            only=text["pay_at_door_only"],
         )
+        # Paying at the door becomes the default if the only alternative is a transfer that may be late.
         options.insert(
             0 if bank_transfer_is_late(spec, now_ms) and terms.online is None else len(options), at_door
         )
@@ -359,11 +377,14 @@ def _max_tickets(
     upper_bounds = [spec.seats_per_registration, limits.SEATS_PER_REGISTRATION_MAX]
     if spec.seats_per_person is not None:
         upper_bounds.append(spec.seats_per_person)
+    # A donation admits nobody, so free seats limit the order only if no donation is on sale.
     if pools and on_sale and all(ticket_type.admits for ticket_type in on_sale):
         waits = may_wait or any(
             ticket_type.offer is TicketTypeAvailability.WAITLIST for ticket_type in on_sale
         )
         seats_by_pool = {pool.key: pool.capacity if waits else pool.free for pool in pools}
+        # Each type is limited by its scarcest pool. That sum counts a shared pool several times, so the total
+        # of the distinct pools is a second bound.
         used_pools = {pool for ticket_type in on_sale for pool in ticket_type.pools}
         upper_bounds.append(
             sum(seats_in_scarcest_pool(seats_by_pool, ticket_type.pools) for ticket_type in on_sale)

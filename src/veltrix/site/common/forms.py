@@ -1,17 +1,12 @@
 """Converts the registration form's fields to API request bodies, and validation errors back to field names.
 
-In field names and bodies, `seats` are tickets, `category` is a ticket type's key, and `spot` is a seat.
+A visitor first chooses quantities, such as `n.adult=2`. `apply_quantities` expands them into one group of
+fields per ticket: `s0.category=adult` and `s1.category=adult`, with the count in `seats=2`. The next page
+adds details to each group, such as the answer `s1.q.diet=vegan`. Answers about the whole order have no ticket
+prefix (`q.company`). Finally, `register_body_from_form` builds the request, whose `seats` are the tickets.
 
-The fields of the first ticket begin with `s0.`, those of the second with `s1.`, and so on:
-
-- `s0.a.KEY` selects an add-on, and `s0.g.GROUP` one add-on from a group of alternatives.
-- `s0.price.TICKET` is the price that the buyer chooses.
-- `s0.q.KEY` answers a question about the ticket, and `q.KEY` one about the order. A multiple choice has a
-  field `….CHOICE` for each option.
-- `s0.drawn` names the ticket type and add-ons whose questions the page rendered.
-- `s0.later` means that the attendee will answer those questions later.
-
-`n.KEY` is the quantity of a ticket type or add-on, which `apply_quantities` and `assign_addons` expand.
+Throughout, `values` are the form's fields by name, and `spec.categories` are the event's ticket types and
+add-ons.
 """
 
 from __future__ import annotations
@@ -90,33 +85,35 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     if not any(name.startswith(QUANTITY_PREFIX) for name in values.keys() - addon_fields):
         return []
     admission_keys = [ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None]
+    # One type key for each requested person. A group ticket counts once for each of its members.
     unassigned = [
         key for key in admission_keys for _ in range(_quantity(values, key) * seat_count(spec, key))
     ]
     unassigned = unassigned[: limits.SEATS_PER_REGISTRATION_MAX]
     # The existing tickets as (index, type key). The key is "" if the quantities no longer include the type.
-    rows: list[tuple[int, str]] = []
-    while (type_key := values.get(f"s{len(rows)}.category")) is not None:
+    tickets: list[tuple[int, str]] = []
+    while (type_key := values.get(f"s{len(tickets)}.category")) is not None:
         requested = type_key if type_key in unassigned else _earlier_step_among(unassigned, type_key, spec)
         if requested:
             unassigned.remove(requested)
-        rows.append((len(rows), type_key if requested else ""))
-    for position, (index, type_key) in enumerate(rows):
+        tickets.append((len(tickets), type_key if requested else ""))
+    # Reuse the tickets that lost their type before adding new ones.
+    for position, (index, type_key) in enumerate(tickets):
         if not type_key and unassigned:
-            rows[position] = index, unassigned.pop(0)
+            tickets[position] = index, unassigned.pop(0)
     # The contact's ticket must stay, so it takes the type of the last ticket, which is removed instead.
-    if rows and not rows[0][1]:
-        last_row = next((row for row in reversed(rows) if row[1]), None)
-        if last_row is not None:
-            rows.remove(last_row)
-            rows[0] = 0, last_row[1]
+    if tickets and not tickets[0][1]:
+        last_ticket = next((ticket for ticket in reversed(tickets) if ticket[1]), None)
+        if last_ticket is not None:
+            tickets.remove(last_ticket)
+            tickets[0] = 0, last_ticket[1]
     # Keep the tickets that still have a type, and always the contact's ticket at index 0.
-    kept_rows = [row for row in rows if row[1] or not row[0]]
-    _renumber_tickets(values, [index for index, _ in kept_rows])
-    type_keys = [type_key for _, type_key in kept_rows] + unassigned or [""]
+    kept_tickets = [ticket for ticket in tickets if ticket[1] or not ticket[0]]
+    _renumber_tickets(values, [index for index, _ in kept_tickets])
+    type_keys = [type_key for _, type_key in kept_tickets] + unassigned or [""]
     values |= {f"s{index}.category": type_key for index, type_key in enumerate(type_keys)}
     values["seats"] = str(len(type_keys))
-    return list(range(len(kept_rows), len(type_keys)))
+    return list(range(len(kept_tickets), len(type_keys)))
 
 
 def _quantity(values: Mapping[str, str], key: str) -> int:
@@ -212,7 +209,10 @@ def addons_chosen(
 
 
 def addon_field(index: int, key: str, group: str | None) -> str:
-    """The name of the field that chooses an add-on."""
+    """Return the name of the field that chooses an add-on for a ticket.
+
+    An independent add-on has its own field (`s0.a.parking`), whereas alternatives share one (`s0.g.meal`).
+    """
     return f"s{index}.a.{key}" if group is None else f"s{index}.g.{group}"
 
 
@@ -233,6 +233,7 @@ def register_body_from_form(
             ticket["addons"] = addons
         if seat_id := values.get(f"s{index}.spot"):
             ticket["spot"] = seat_id
+        # Time slots are part of the programme. A slot booked as an add-on can have questions too.
         if spec.programme:
             ticket |= slot_request(values, index, type_key, spec)
             addons = [*addons, *(slot.row.categories[0] for slot in addon_slots(values, index, spec))]
@@ -243,6 +244,7 @@ def register_body_from_form(
         if name or email:
             ticket["attendee"] = {"name": name, "email": email} if email else {"name": name}
         questions = [question for question in spec.form.questions if is_asked(question, (type_key, *addons))]
+        # The attendee will give their name and answers later.
         if values.get(f"s{index}.later"):
             ticket |= {"attendee": None, "answers": None, "answers_later": True}
         elif not spec.is_donation(type_key):
@@ -282,7 +284,7 @@ def _parse_chosen_price(text: str, index: int, ticket_type: TicketType | None, l
 
 
 def chosen_prices(
-    values: Mapping[str, str], tickets: Iterable[str], spec: EventSpec, language: str
+    values: Mapping[str, str], type_keys: Iterable[str], spec: EventSpec, language: str
 ) -> list[int | None]:
     """The price that the buyer entered for each ticket; None where it is fixed, missing or invalid."""
     currencies = {
@@ -294,18 +296,18 @@ def chosen_prices(
         parse_amount(values.get(price_field(index, key), ""), currencies[key], language)
         if key in currencies
         else None
-        for index, key in enumerate(tickets)
+        for index, key in enumerate(type_keys)
     )
     return [price if isinstance(price, int) and price >= 0 else None for price in prices]
 
 
 def ticket_choices(
-    values: Mapping[str, str], tickets: Sequence[str], spec: EventSpec, language: str
+    values: Mapping[str, str], type_keys: Sequence[str], spec: EventSpec, language: str
 ) -> list[TicketChoice]:
     """Return the selection to be priced: each ticket with its add-ons and any price that the buyer
     entered.
     """
-    prices = chosen_prices(values, tickets, spec, language)
+    prices = chosen_prices(values, type_keys, spec, language)
     return [
         TicketChoice(
             key,
@@ -314,7 +316,7 @@ def ticket_choices(
             else (),
             prices[index],
         )
-        for index, key in enumerate(tickets)
+        for index, key in enumerate(type_keys)
     ]
 
 
@@ -400,6 +402,7 @@ def answers_to_fields(prefix: str, answers: Mapping[str, Answer], form: Form) ->
 def lacks_fields(values: Mapping[str, str], index: int, spec: EventSpec) -> bool:
     """Whether a ticket has questions or add-ons that the page did not show, or does not allow the
     chosen add-ons. That happens when a visitor without JavaScript chooses another ticket."""
+    # The hidden field `drawn` lists the type and add-ons for which the page was rendered: "adult parking".
     rendered_for = values.get(f"s{index}.drawn")
     if rendered_for is None:
         return False
@@ -413,22 +416,24 @@ def lacks_fields(values: Mapping[str, str], index: int, spec: EventSpec) -> bool
     )
 
 
-def _visible_inputs(spec: EventSpec, ticket: str, chosen: Collection[str]) -> Iterator[str]:
-    """Identifiers of the add-ons, price input and questions that the form shows for this ticket and these
-    add-ons."""
-    yield from (ticket_type.key for ticket_type in spec.categories if ticket_type.adds_to(ticket))
+def _visible_inputs(spec: EventSpec, type_key: str, addon_keys: Collection[str]) -> Iterator[str]:
+    """Identify the inputs that the form shows for a ticket type with these add-ons.
+
+    The prefixes "=" (price) and "?" (question) only keep equal keys of different kinds apart.
+    """
+    yield from (ticket_type.key for ticket_type in spec.categories if ticket_type.adds_to(type_key))
     yield from (
         f"={ticket_type.key}"
         for ticket_type in spec.categories
-        if ticket_type.key == ticket and ticket_type.minimum_minor is not None
+        if ticket_type.key == type_key and ticket_type.minimum_minor is not None
     )
     for question in spec.form.questions:
-        if question.scope is QuestionScope.SEAT and is_asked(question, (ticket, *chosen)):
+        if question.scope is QuestionScope.SEAT and is_asked(question, (type_key, *addon_keys)):
             yield f"?{question.key}"
 
 
 def field_for_pointer(pointer: str) -> str:
-    """The form field for a JSON pointer into the request body."""
+    """Return the form field for a JSON pointer: `/seats/1/answers/diet` gives `s1.q.diet`."""
     parts = pointer.split("/")[1:]
     if parts[:1] == ["contact"] and len(parts) > 1:
         return parts[1]

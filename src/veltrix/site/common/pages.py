@@ -1,8 +1,9 @@
-"""Renders the public HTML pages: templates, language choice, security headers and form submission.
+"""What the handlers of all public HTML pages share: rendering, language choice and form submission.
 
-Also serves the static files and the queue position page. A submitted form becomes a command, which waits in a
-log until it is decided (accepted or refused). A `link` is the secret token in `/r/{link}` that gives access
-to a registration.
+A buyer manages a registration at `/r/{link}`, where `link` is a secret token. Submitting a form there, say to
+cancel, creates a command. Commands wait in a durable queue (the log) until they are decided, that is,
+accepted or refused. The handler waits briefly for the decision and then redirects. If a new order is still
+queued by then, the buyer sees their position at `/d/{token}`.
 
 Pages work without JavaScript and load nothing from other sites. GET requests change nothing, because mail
 scanners open all links.
@@ -203,7 +204,8 @@ class Pages:
         values, files = await read_multipart(request, max_bytes + file_bytes)
         if sum(map(len, values.values())) > max_bytes:
             raise body_too_large(max_bytes)
-        seed = (values.get("key") or self.new_idempotency_key()).encode()  # a repeated form is the same order
+        # Derive the tokens from the idempotency key, so that resubmitting the form yields the same request.
+        seed = (values.get("key") or self.new_idempotency_key()).encode()
         for field, file in files.items():
             if file.name:
                 token = await self._uploads.save(request, event, seed, *file)
@@ -229,7 +231,11 @@ class Pages:
         if not is_strong_key(key):
             raise Problem("weak_key")
         return RequestIdentity(
-            f"POST /r/{{link}}/{name}", access.link or "", key[:256], False, Actor.REGISTRANT
+            route=f"POST /r/{{link}}/{name}",
+            credential=access.link or "",
+            key=key[:256],
+            is_key_generated=False,
+            actor=Actor.REGISTRANT,
         )
 
     async def submit_and_redirect(
@@ -253,18 +259,19 @@ class Pages:
         await self._submitter.announcer.announce(envelope.organizer, access.registration, command)
         outcome = await self._submitter.submit_form(request, envelope, access.cached_event.partition)
         # The query parameter `done` selects the confirmation message.
-        done = identity.route.rpartition("/")[2]
+        confirmation = identity.route.rpartition("/")[2]
         if isinstance(command, Cancel | ChooseAddOn) and command.seat is not None:
-            done += f"&seat={command.seat}"
+            confirmation += f"&seat={command.seat}"
         if isinstance(outcome, QueuedCommand):
-            done = "pending"
+            confirmation = "pending"
         elif outcome.decision.outcome is not Outcome.ACCEPTED:
             raise self._submitter.refusal_problem(request, outcome)
-        return self.redirect(request, f"/r/{access.link}", f"&done={done}")
+        return self.redirect(request, f"/r/{access.link}", f"&done={confirmation}")
 
     def registration_path(self, request: HttpRequest, decided: DecidedCommand) -> str:
         """The path of an accepted registration's page. Raises the `Problem` of a refused one."""
-        # A command can change several registrations; `own` is the fact about the requester's.
+        # Each change that a command makes is recorded as a fact. This one is about the requester's
+        # registration.
         own_fact = decided.result_fact
         if (
             decided.decision.outcome is not Outcome.ACCEPTED
@@ -279,6 +286,7 @@ class Pages:
         """Redirect to a new order's online payment, or to its page. Raises the `Problem` of a refused one."""
         path = self.registration_path(request, decided)
         order = None if decided.result_fact is None else decided.result_fact.fact.registration
+        # If an add-on did not get its time slot, the buyer should see that before paying.
         if order is None or not awaits_online_payment(order) or addons_without_slot(order):
             return self.redirect(request, path, "&done=register")
         return self.redirect(request, f"{path}/checkout", "&form=1")
@@ -310,6 +318,7 @@ class Pages:
             "branding": request.branding,
             "framed": is_framed(request),
             "light": forces_light_theme(request),
+            # Whether mails are actually being sent, so that the page may promise one.
             "mail_leaves": request.mail_state is MailState.WORKING,
         }
         values = shared | values
@@ -409,7 +418,6 @@ def forces_light_theme(request: HttpRequest) -> bool:
 
 def security_headers(request: HttpRequest) -> Headers:
     """The security headers of a page. Only the organizer's websites may frame it, if any."""
-    # `sites` are the origins of the organizer's websites.
     if not (is_framed(request) and request.embedding_sites):
         return SECURITY_HEADERS
     policy = _CSP_PREFIX + " ".join(request.embedding_sites).encode("ascii")
