@@ -1,7 +1,8 @@
-"""Lists the payments and refunds of an event: GET /v1/events/{event}/payments.
+"""Lists the money that an event received and returned: GET /v1/events/{event}/payments.
 
-Most rows come from the search index of registrations. Chargebacks and returned refunds are added from the
-journal, the append-only accounting record of all money movements.
+The list merges two sources. The search index of registrations has the payments and the successful refunds.
+The journal, the append-only accounting record, adds chargebacks and refunds that came back. If a buyer pays
+50 EUR and the bank later bounces the refund, the index supplies +50, and the journal supplies -50 and +50.
 """
 
 from __future__ import annotations
@@ -91,37 +92,40 @@ class PaymentListOperations:
         # Read the search index from the start, because the offset applies to the merged list.
         page = await self._people.money(event.id, offset=0, limit=offset + limit)
         journal_movements = await self._only_in_journal(event)
-        newest = sorted(
+        merged = sorted(
             [*journal_movements, *page.items], key=lambda item: (item.at_ms, item.registration), reverse=True
         )
-        page = replace(page, items=tuple(newest[offset:][:limit]), total=page.total + len(journal_movements))
+        page = replace(page, items=tuple(merged[offset:][:limit]), total=page.total + len(journal_movements))
         ids = dict.fromkeys(movement.registration for movement in page.items)
         loaded = [await self._queries.registration(registration_id) for registration_id in ids]
         registrations = [registration for registration in loaded if registration is not None]
         decrypted = await decrypt_registrations(self._vault, registrations)
-        details = {
-            registration.id: (registration, data.person, statement_of(event, registration))
-            for registration, data in zip(registrations, decrypted, strict=True)
+        details_by_registration = {
+            registration.id: (registration, personal_data.person, statement_of(event, registration))
+            for registration, personal_data in zip(registrations, decrypted, strict=True)
         }
         rows = []
-        for movement in (movement for movement in page.items if movement.registration in details):
-            registration, contact, statement = details[movement.registration]
+        for movement in (
+            movement for movement in page.items if movement.registration in details_by_registration
+        ):
+            registration, contact, statement = details_by_registration[movement.registration]
+            # If the ticket was transferred since, name the earlier holder whose money this is.
             payers = await previous_holders(self._queries, self._vault, key, registration, movement.payers)
             rows.append(
                 PaymentRow(
-                    registration.id,
-                    None if contact is None else contact.name,
-                    format_timestamp(movement.at_ms) if movement.at_ms else None,
-                    movement.source,
-                    movement.amount_minor,
-                    statement.currency,
-                    movement.reference,
-                    statement.balance_minor,
-                    statement.undecided_minor > 0,
-                    movement.kind,
-                    movement.id,
-                    movement.day or UNSET,
-                    ", ".join(payer.name for payer in payers.values()) or UNSET,
+                    registration=registration.id,
+                    name=None if contact is None else contact.name,
+                    time=format_timestamp(movement.at_ms) if movement.at_ms else None,
+                    source=movement.source,
+                    amount_minor=movement.amount_minor,
+                    currency=statement.currency,
+                    reference=movement.reference,
+                    due_minor=statement.balance_minor,
+                    undecided=statement.undecided_minor > 0,
+                    kind=movement.kind,
+                    id=movement.id,
+                    day=movement.day or UNSET,
+                    payer=", ".join(payer.name for payer in payers.values()) or UNSET,
                 )
             )
         end = offset + len(page.items)
@@ -135,32 +139,35 @@ class PaymentListOperations:
         """
         await catch_up(self._journal)
         position, rows = self._journal_cache.pop(event.id, (None, []))
-        async for row in self._journal.scan(
+        async for journal_row in self._journal.scan(
             RowFilter(event.organizer, events=frozenset({event.id})), position
         ):
-            position, entry = row.position, row.row
+            position, entry = journal_row.position, journal_row.row
+            # A row holds a charge or an entry. `CASH_SIGNS` has the kinds of entries that move money in (+1)
+            # or out (-1); the other kinds only reassign it.
             if isinstance(entry, Entry) and entry.kind in CASH_SIGNS and entry.kind is not EntryKind.PAYMENT:
-                rows.append(row)
+                rows.append(journal_row)
         self._journal_cache[event.id] = position, rows
         if len(self._journal_cache) > limits.SEARCHED_EVENTS_MAX:
             del self._journal_cache[next(iter(self._journal_cache))]
-        return sorted(rows, key=lambda row: row.cash_position, reverse=True)
+        return sorted(rows, key=lambda journal_row: journal_row.cash_position, reverse=True)
 
     async def _only_in_journal(self, event: Event) -> list[Movement]:
         """Return the movements that the search index lacks: chargebacks, and refunds that were returned."""
-        movements, sent_ms = dict[tuple[int, EntryKind], Movement](), dict[str, int]()
-        for row in await self._refunds_and_chargebacks(event):
-            entry = row.row
+        movements, sent_ms_by_refund = dict[tuple[int, EntryKind], Movement](), dict[str, int]()
+        for journal_row in await self._refunds_and_chargebacks(event):
+            entry = journal_row.row
             assert isinstance(entry, Entry), "only entries move money"
             if entry.kind is EntryKind.REFUND:
-                sent_ms[entry.refund] = row.at_ms
+                sent_ms_by_refund[entry.refund] = journal_row.at_ms
             elif entry.kind in CHARGEBACK_KINDS or entry.refund:
-                previous = movements.get((row.seq, entry.kind))
+                # One movement may be booked as several entries with the same sequence number. Sum them.
+                subtotal = movements.get((journal_row.seq, entry.kind))
                 amount_minor = CASH_SIGNS[entry.kind] * entry.amount_minor + (
-                    previous.amount_minor if previous else 0
+                    subtotal.amount_minor if subtotal else 0
                 )
-                movements[row.seq, entry.kind] = Movement(
-                    row.registration, entry.source, amount_minor, row.at_ms, reference="",
+                movements[journal_row.seq, entry.kind] = Movement(
+                    journal_row.registration, entry.source, amount_minor, journal_row.at_ms, reference="",
                     id=entry.refund or entry.payment, day="", payers=(entry.payer,), kind=entry.kind,
                 )  # fmt: skip
         # A returned refund is listed twice, so add the original outgoing movement.
@@ -169,7 +176,7 @@ class PaymentListOperations:
                 movement,
                 kind=EntryKind.REFUND,
                 amount_minor=-movement.amount_minor,
-                at_ms=sent_ms.get(movement.id, 0),
+                at_ms=sent_ms_by_refund.get(movement.id, 0),
             )
             for movement in movements.values()
             if movement.kind is EntryKind.REFUND_FAILED

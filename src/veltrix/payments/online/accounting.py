@@ -1,7 +1,8 @@
-"""Accounting for online payments: an event's revenue, and the breakdown of each payout from the provider.
+"""API operations that show an organizer where the money from online payments went.
 
-An event's totals come from the stored payment records, which include fees and disputes. Payouts
-are fetched from the provider, page by page.
+An event's totals are summed from our stored payments. Payouts, the provider's transfers to the organizer's
+bank, are fetched from the provider. A payout consists of movements, which are grouped by event and kind: a
+payout of 870 EUR may be 1,000 EUR of payments for a concert, less 30 EUR of fees and 100 EUR of refunds.
 """
 
 from __future__ import annotations
@@ -144,6 +145,7 @@ class OnlineAccountingOperations:
                 is_test = payment.mode is PaymentMode.TEST
                 empty = BookSum(payment.currency, practice=is_test or UNSET)
                 add_payment_to_total(sums.setdefault((is_test, payment.currency), empty), payment)
+        # Real money comes before test payments (`practice`).
         return EventBooks(sorted(sums.values(), key=lambda total: total.practice is True))
 
     @Operation(
@@ -172,7 +174,11 @@ class OnlineAccountingOperations:
         problems=("bad_cursor", "no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
     async def payouts(self, request: HttpRequest, query: Query) -> PayoutList:
-        """List payouts. A cursor within a provider's page has the form `<provider cursor>~<our cursor>`."""
+        """List payouts.
+
+        The client's page may be smaller than the provider's. The cursor `<provider cursor>~<our cursor>` then
+        names the provider's page to fetch again, and the position within it.
+        """
         provider_cursor, _, page_cursor = query.pop("cursor", "").partition("~")
         page = await call_provider(self._payout_page(await self._payout_accounts(request), provider_cursor))
         payouts, next_page_cursor = paginate(
@@ -196,18 +202,18 @@ class OnlineAccountingOperations:
         account, payout = await call_provider(self.find_payout(request, payout_id))
         parts: dict[tuple[str, MovementKind], PayoutPart] = {}
         page_count = 0
-        rest_minor = payout.amount_minor
+        rest_minor = payout.amount_minor  # the part that no item has explained yet
         async for page in self.movements(account, payout):
-            events = await self.events_of(organizer, page)
-            for movement, event in zip(page, events, strict=True):
+            event_ids = await self.events_of(organizer, page)
+            for movement, event_id in zip(page, event_ids, strict=True):
                 if movement.currency != payout.currency:
                     continue
-                key = event, movement.kind
+                key = event_id, movement.kind
                 part = parts.get(key)
                 if part is None:
-                    title = await self.title_of(event)
+                    title = await self.title_of(event_id)
                     part = parts[key] = PayoutPart(
-                        event or None, title, movement.kind, count=0, amount_minor=0, fee_minor=0
+                        event_id or None, title, movement.kind, count=0, amount_minor=0, fee_minor=0
                     )
                 is_reversal = movement.kind in _REVERSIBLE and movement.amount_minor > 0
                 part.count += not is_reversal
@@ -230,16 +236,19 @@ class OnlineAccountingOperations:
         return [current, *(account for account in earlier if not account.test)]
 
     async def _payout_page(self, accounts: list[StoredProviderAccount], cursor: str) -> Page[Payout]:
-        """Return a page of payouts, account by account. The cursor has a `!` for each finished account."""
-        after = cursor.lstrip("!")
-        finished = len(cursor) - len(after)
-        if finished >= len(accounts) or not _PROVIDER_CURSOR.fullmatch(after):
+        """Return a page of payouts, going through the accounts in turn.
+
+        The cursor starts with a `!` for each finished account: "!!po_7" continues the third one after "po_7".
+        """
+        provider_cursor = cursor.lstrip("!")
+        finished_accounts = len(cursor) - len(provider_cursor)
+        if finished_accounts >= len(accounts) or not _PROVIDER_CURSOR.fullmatch(provider_cursor):
             raise Problem("bad_cursor")
         payouts = list[Payout]()
-        for index, account in enumerate(accounts[finished:], finished):
+        for index, account in enumerate(accounts[finished_accounts:], finished_accounts):
             try:
                 page = await self.provider(account).payouts(
-                    account.credentials, after if index == finished else ""
+                    account.credentials, provider_cursor if index == finished_accounts else ""
                 )
             except Rejected:
                 if index == 0:
@@ -325,6 +334,7 @@ def add_payment_to_total(total: BookSum, payment: PaymentRecord) -> None:
     total.payments += 1
     total.paid_minor += payment.amount_minor
     total.refunded_minor += payment.sent_minor
+    # Refunds that are requested but not sent yet. UNSET omits a total of 0 from the JSON.
     total.waiting_minor = (total.waiting_minor or 0) + payment.refunded_minor - payment.sent_minor or UNSET
     total.withdrawn_minor += payment.withdrawn_minor
     total.fee_minor += payment.fee_minor or 0

@@ -1,5 +1,9 @@
-"""Exports an event's online payments, or the breakdown of a payout, as a spreadsheet. Rows are streamed, so
-memory use does not depend on their number."""
+"""Spreadsheet downloads for an organizer's bookkeeping, as XLSX or CSV.
+
+One file lists an event's online payments with their refunds and chargebacks. The other lists the items
+(movements) that add up to one payout from the payment provider to the organizer's bank. Rows are produced
+page by page, so memory use does not depend on their number.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +33,7 @@ from veltrix.web.signatures import Query
 
 _CSV: Final = "text/csv"
 _BYTE_ORDER_MARK: Final = "\ufeff"
+"""Makes Excel read a CSV file as UTF-8."""
 _FORMATS: Final = ("xlsx", "csv", "excel")
 _FORMAT_PARAM: Final = QueryParam(
     "format",
@@ -59,6 +64,7 @@ _PAYOUT_COLUMNS: Final = (
 )
 
 Rows = AsyncIterator[list[list[Any]]]
+"""Pages of rows, where a row is a list of cells."""
 
 
 class OnlineAccountingExports:
@@ -117,11 +123,11 @@ class OnlineAccountingExports:
 
     async def _payout_rows(self, organizer: str, account: StoredProviderAccount, payout: Payout) -> Rows:
         async for page in self._accounting.movements(account, payout):
-            events = await self._accounting.events_of(organizer, page)
-            titles = {event_id: await self._accounting.title_of(event_id) for event_id in set(events)}
+            event_ids = await self._accounting.events_of(organizer, page)
+            titles = {event_id: await self._accounting.title_of(event_id) for event_id in set(event_ids)}
             yield [
                 _movement_row(movement, event, titles[event] or "")
-                for movement, event in zip(page, events, strict=True)
+                for movement, event in zip(page, event_ids, strict=True)
             ]
 
     async def _file_response(
@@ -206,6 +212,7 @@ def _payment_rows(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
         *id_cells,
     ]
     for refund in payment.refunds:
+        # A refund whose money has not left is listed with 0, so that the column adds up.
         amount_minor = 0 if refund.shown_state in ("failed", "requested") else -refund.amount_minor
         yield [
             format_timestamp(refund.at_ms),
@@ -220,26 +227,28 @@ def _payment_rows(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
         ]
     if payment.withdrawn_minor:
         yield [
+            # The chargeback's own time is not stored, so the time of the last poll stands in for it.
             format_timestamp(payment.looked_ms or payment.paid_ms),
             MovementKind.DISPUTE.value,
             -payment.withdrawn_minor,
             0,  # no fee
             *currency_cells,
-            "",
+            "",  # no state
             payment.registration,
             *id_cells,
         ]
 
 
-def _movement_row(item: Movement, event: str, title: str) -> list[Any]:
+def _movement_row(movement: Movement, event: str, title: str) -> list[Any]:
+    """Return the row for one item of a payout, in the order of `_PAYOUT_COLUMNS`."""
     return [
-        format_timestamp(item.at_ms),
-        item.kind.value,
-        item.amount_minor,
-        item.fee_minor,
-        item.currency,
+        format_timestamp(movement.at_ms),
+        movement.kind.value,
+        movement.amount_minor,
+        movement.fee_minor,
+        movement.currency,
         title,
         event,
-        item.payment,
-        item.id,
+        movement.payment,
+        movement.id,
     ]

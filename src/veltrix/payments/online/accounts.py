@@ -1,6 +1,10 @@
-"""Stores organizers' accounts at payment providers, encrypted, and has the API operations to manage them.
+"""Stores each organizer's credentials for a payment provider, and has the API operations to manage them.
 
-The provider `practice` is the built-in test mode, and a "notice" is a provider's webhook.
+An organizer has one current account, in one encrypted record. After a switch from Stripe to Mollie, new
+payments use Mollie, but old ones must still be refunded at Stripe. So the current account also contains the
+earlier ones, and each payment stores the id of its account, such as "stripe", "stripe-2" or "stripe-test".
+
+`TEST_MODE_PROVIDER` is a built-in simulation that needs no credentials, unlike a real provider's test key.
 """
 
 from __future__ import annotations
@@ -120,7 +124,7 @@ class StoredProviderAccount(msgspec.Struct):
         )
 
     def inherit_from(self, previous: StoredProviderAccount) -> None:
-        """Keep the keys of the previous account and its predecessors."""
+        """Keep the credentials of the previous account and its predecessors, without nesting them."""
         for account in previous.by_id.values():
             if account.id not in (self.id, TEST_MODE_PROVIDER):
                 kept = msgspec.structs.replace(account, former={}, replaced=[])
@@ -325,11 +329,11 @@ class ProviderAccounts:
         if provider is None:
             expected = ", ".join(self._store.providers)
             raise invalid_body(FieldFault("/provider", "wrong_value", {"expected": expected}))
-        existing = await self._store.records.get(organizer, _RECORD_ID)
-        previous = None if existing is None or existing.value.provider != body.provider else existing.value
+        stored = await self._store.records.get(organizer, _RECORD_ID)
+        same_provider = None if stored is None or stored.value.provider != body.provider else stored.value
         account = StoredProviderAccount(
             body.provider,
-            parse_secret(body.secret) or (previous.secret if previous else ""),
+            parse_secret(body.secret) or (same_provider.secret if same_provider else ""),
             parse_secret(body.notice_secret),
             body.methods,
             checked_ms=now_ms,
@@ -341,8 +345,9 @@ class ProviderAccounts:
             raise invalid_body(FieldFault("/secret", "provider_key"))
         with _report_refusal_as("/secret", "provider_key_refused"):
             key_info = await provider.check(account.credentials)
-            if previous is not None and previous.shares_secret(account):
-                account.number = previous.number
+            # The number is part of the account's id, which must stay the same for the same account.
+            if same_provider is not None and same_provider.shares_secret(account):
+                account.number = same_provider.number
             elif not key_info.test:
                 account.number = await self._store.numbers.assign(
                     organizer, account.provider, provider, account.credentials, key_info.id, now_ms
@@ -351,18 +356,18 @@ class ProviderAccounts:
             with _report_refusal_as("/books_secret", "payouts_token_refused"):
                 await provider.payouts(ProviderAccount("", books_secret=account.books_secret))
         account.name, account.test = key_info.name, key_info.test
-        if existing is not None:
-            account.inherit_from(existing.value)
+        if stored is not None:
+            account.inherit_from(stored.value)
         await self._complete_secrets(
-            organizer, account, existing.value.resolve(account.id) if existing else account
+            organizer, account, stored.value.resolve(account.id) if stored else account
         )
         account = await self._store.with_permissions(account)
-        if not await self._store.records.put(organizer, _RECORD_ID, existing, account, now_ms, due_ms=1):
+        if not await self._store.records.put(organizer, _RECORD_ID, stored, account, now_ms, due_ms=1):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
         self._store.cache.invalidate(organizer, _RECORD_ID)
         if (
-            existing is not None
-            and existing.value.provider == TEST_MODE_PROVIDER
+            stored is not None
+            and stored.value.provider == TEST_MODE_PROVIDER
             and account.provider != TEST_MODE_PROVIDER
         ):
             await self._test_mode_cleanup.schedule_deletion(organizer)
@@ -393,6 +398,7 @@ class ProviderAccounts:
         has_received_webhooks = (
             previous.id == account.id and previous.notice_secret_check is not SecretCheck.NOT_CHECKED
         )
+        # No signing secret was entered, and nothing shows that this account has a webhook already.
         if not (account.notice_secret or has_received_webhooks):
             provider = self._store.providers[account.provider]
             with suppress(PortError):  # the organizer can create it by hand
@@ -400,6 +406,7 @@ class ProviderAccounts:
                     account.credentials, self._notice_url(organizer, account)
                 )
         account.notice_secret = account.notice_secret or previous.notice_secret
+        # An earlier verification of the signing secret holds only for the same account and secret.
         if (previous.id, previous.notice_secret) == (account.id, account.notice_secret):
             account.notice_secret_check = previous.notice_secret_check
         if (
@@ -408,6 +415,7 @@ class ProviderAccounts:
             account.books_secret = account.books_secret or previous.books_secret
 
     def _notice_url(self, organizer: str, account: StoredProviderAccount) -> str:
+        """Return the URL to which the provider sends its webhooks."""
         return f"{self._settings.current.base_url}/payment-notices/{account.provider}/{organizer}"
 
     async def _require_account(self, organizer: str) -> StoredProviderAccount:
@@ -419,15 +427,15 @@ class ProviderAccounts:
     async def _account_out(self, request: HttpRequest, account: StoredProviderAccount) -> AccountOut:
         organizer = request.organizer_key.organizer
         response = AccountOut(
-            account.provider,
-            account.name,
-            account.test,
-            account.methods,
-            self._notice_url(organizer, account),
-            bool(account.notice_secret),
-            account.notice_secret_check,
-            account.reads_disputes,
-            account.reads_balance,
+            provider=account.provider,
+            name=account.name,
+            test=account.test,
+            methods=account.methods,
+            notice_url=self._notice_url(organizer, account),
+            notice_secret_set=bool(account.notice_secret),
+            notice_secret_check=account.notice_secret_check,
+            reads_disputes=account.reads_disputes,
+            reads_balance=account.reads_balance,
         )
         if account.provider == TEST_MODE_PROVIDER:
             response.practised = await self._test_mode_cleanup.count(organizer)

@@ -1,11 +1,11 @@
-"""Drives an online payment from checkout to completion.
+"""Drives an online payment from the buyer's click on "Pay" to its last refund.
 
-A checkout is the provider's payment page. A payment is `WAITING` until its checkout exists, then `OPEN`, and
-finally `PAID` or `CLOSED`.
+`begin` stores a `WAITING` payment. It is `OPEN` once the provider has created its payment page (the
+checkout), and ends as `PAID` or `CLOSED`. Each change is reported to the registrations by a command.
 
-A payment is a stored record with a due time (0: no work). When it is due, any process polls the provider and
-submits the resulting command. Webhooks and facts (recorded changes of registrations) make it due early. Steps
-can be repeated after a crash, because request and command ids are derived from the payment's id.
+Each record has a due time (0: never), at which any process runs `_step`. A provider's webhook, or a fact (a
+message that a registration changed), makes it due early. Steps can be repeated after a crash, because request
+and command ids are derived from the payment's id.
 """
 
 from __future__ import annotations
@@ -159,8 +159,7 @@ class OnlinePayments:
         """The versions of registrations whose facts call for a check, by organizer and payment."""
         self._holds_awaiting_close: dict[str, NumberedFact] = {}
         """The latest fact of each registration whose hold keeps waiting for its checkout to be closed."""
-        self._must_check_failures = True
-        """Whether all failed refunds await a check: after the start, and after new rules were adopted."""
+        self._must_check_failures = True  # set at the start and after an upgrade of the business rules
 
     async def begin(
         self,
@@ -207,7 +206,7 @@ class OnlinePayments:
         is_lost = checkout is not None and existing is None  # the restored records are older than the log
         record_id = checkout.id if checkout and is_lost else payment_id(registration)
         record = await self._create_record(organizer, record_id, registration, payment)
-        if not payment.dates:
+        if not payment.dates:  # otherwise `_open` submits a command for each occurrence
             command = OpenPayment(registration.id, record.id, record.value.in_test_mode)
             await submit(command)  # if refused, `_open` deletes the record
         return await self._expedite(record)
@@ -271,9 +270,9 @@ class OnlinePayments:
 
     async def is_outdated(self, record: Record[PaymentRecord]) -> bool:
         """Whether the checkout still has a `url` although it must no longer be paid."""
-        value = record.value
-        return bool(value.url) and not await self._validity.is_payable(
-            record, await self.purchases.load_registrations(value)
+        payment = record.value
+        return bool(payment.url) and not await self._validity.is_payable(
+            record, await self.purchases.load_registrations(payment)
         )
 
     async def find_payable_checkout(
@@ -321,9 +320,9 @@ class OnlinePayments:
                 return await self._process_paid(record, registrations, account)
             return await self._store(record, record.value, due_ms=0)
         except OutcomeUnknown:
-            value = deepcopy(record.value)
-            value.attempt += 1
-            await self._store(record, value, self._ports.clock.now_ms() + _RETRY_DELAY_MS)
+            payment = deepcopy(record.value)
+            payment.attempt += 1  # the request may have reached the provider
+            await self._store(record, payment, self._ports.clock.now_ms() + _RETRY_DELAY_MS)
             raise
         except TooManyRequests:  # the limit applies to all processes together
             self._throttle(organizer).slow_down()
@@ -344,15 +343,15 @@ class OnlinePayments:
         now_ms = self._ports.clock.now_ms()
         record = await self._poll_paid(record, account)
         registrations += await self.purchases.load_transferred(record.value)
-        holdings = await self.failures.holdings.find_all(record.id, registrations, record.value.versions)
+        shares = await self.failures.holdings.find_all(record.id, registrations, record.value.versions)
         if record.value.needs_reversal and await reverse_test_payment(
-            record, holdings, self.purchases, self.statements
+            record, shares, self.purchases, self.statements
         ):
             return await self._store(record, replace(record.value, needs_reversal=False), now_ms)
-        if (value := await self._disputes.process(record, holdings)) != record.value:
-            return await self._store(record, value, now_ms)
-        record = await self._announce_failures(record, holdings)
-        record, is_complete = await self.refunds.advance(record, holdings, account)
+        if (payment := await self._disputes.process(record, shares)) != record.value:
+            return await self._store(record, payment, now_ms)
+        record = await self._announce_failures(record, shares)
+        record, is_complete = await self.refunds.advance(record, shares, account)
         record = await self.problems.update(record)
         return await self.refunds.schedule_poll(record) if is_complete else record
 
@@ -374,10 +373,10 @@ class OnlinePayments:
             )
         if record.value.stage is not Stage.PAID:
             return record
-        value, now_ms = deepcopy(record.value), self._ports.clock.now_ms()
-        value.update_from(status, now_ms)
-        value.refunds_unread = True
-        if (marked := await self.records.change(record, value, due_ms=now_ms)) is None:
+        payment, now_ms = deepcopy(record.value), self._ports.clock.now_ms()
+        payment.update_from(status, now_ms)
+        payment.refunds_unread = True
+        if (marked := await self.records.change(record, payment, due_ms=now_ms)) is None:
             raise Problem("unavailable").retry_after(1)
         record = marked
         for _ in range(_TAKEOVER_ROUNDS):
@@ -429,7 +428,7 @@ class OnlinePayments:
             for registration, version in (versions or {}).items():
                 record.value.note_version(registration, version)
             due_ms = now_ms
-            if versions is None:
+            if versions is None:  # a webhook
                 # Anybody can repeat an unsigned webhook, so only the first one gives priority.
                 is_urgent = record.value.stage is Stage.OPEN and not record.value.had_webhook
                 record.value.looked_ms, record.value.had_webhook = 0, True
@@ -441,7 +440,7 @@ class OnlinePayments:
                     due_ms = await self._front_of_queue_ms(now_ms) or now_ms
             if await self.records.change(record, record.value, due_ms=due_ms) is not None:
                 break  # otherwise a worker has just stored it, perhaps before this change
-        if record is None and versions is None:
+        if record is None and versions is None:  # a restore may have lost the webhook's payment
             await self._unaccounted.compare_again(organizer, now_ms)
         self.work.wake()
 
@@ -463,18 +462,18 @@ class OnlinePayments:
 
     async def lacks_webhook(self, account: StoredProviderAccount, record: Record[PaymentRecord]) -> bool:
         """Whether a recent checkout was paid at the provider, and no webhook about it was accepted."""
-        value = record.value
-        is_old = self._ports.clock.now_ms() > value.closes_ms + _DAY_MS
-        if value.had_webhook or is_old or not value.provider_id:
+        payment = record.value
+        is_old = self._ports.clock.now_ms() > payment.closes_ms + _DAY_MS
+        if payment.had_webhook or is_old or not payment.provider_id:
             return False
-        if account.resolve(value.account_id).id != account.id:
+        if account.resolve(payment.account_id).id != account.id:
             return False
-        if value.stage is not Stage.OPEN:
-            return value.stage is Stage.PAID
+        if payment.stage is not Stage.OPEN:
+            return payment.stage is Stage.PAID
         await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         try:
-            status = await self.accounts.providers[value.provider].look(
-                account.credentials, value.provider_id
+            status = await self.accounts.providers[payment.provider].look(
+                account.credentials, payment.provider_id
             )
         except PortError:  # the provider repeats a refused webhook
             return False
@@ -497,9 +496,7 @@ class OnlinePayments:
             await self.make_due(organizer, payment, versions)  # if this fails, it is repeated
             if self._pending_checks[key] == versions:
                 del self._pending_checks[key]
-        for registration_id in [
-            *self._holds_awaiting_close
-        ]:  # if this fails, the hold's next extension repeats it
+        for registration_id in [*self._holds_awaiting_close]:  # the hold's next extension retries a failure
             await self._close_if_lost(self._holds_awaiting_close.pop(registration_id))
 
     async def _close_if_lost(self, numbered: NumberedFact) -> None:
@@ -530,13 +527,13 @@ class OnlinePayments:
             self._must_check_failures = True
 
     async def _create_record(
-        self, organizer: str, record_id: str, registration: Registration, value: PaymentRecord
+        self, organizer: str, record_id: str, registration: Registration, payment: PaymentRecord
     ) -> Record[PaymentRecord]:
         """Store and return the record of a new payment, before any other step."""
         now_ms = self._ports.clock.now_ms()
         due_ms = now_ms + _RETRY_DELAY_MS
         record = self.records.new(
-            organizer, record_id, value, now_ms, event=registration.event, due_ms=due_ms
+            organizer, record_id, payment, now_ms, event=registration.event, due_ms=due_ms
         )
         (added,) = await self.records.add(record)
         return record if added else await self.records.get(organizer, record.id) or record
@@ -561,61 +558,62 @@ class OnlinePayments:
             return record
         if not await self._validity.is_payable(record, held):  # the order changed while it was queued
             return await self._close(record)
-        value = deepcopy(record.value)
-        if value.closes_ms < now_ms + _MIN_CHECKOUT_LIFETIME_MS:  # the provider rejects so short a deadline
-            value.closes_ms, value.attempt = now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000, value.attempt + 1
-            record = await self._store(record, value, record.document.due_ms)
-        shares = {
+        payment = deepcopy(record.value)
+        if payment.closes_ms < now_ms + _MIN_CHECKOUT_LIFETIME_MS:  # the provider rejects so short a deadline
+            payment.closes_ms = now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000
+            payment.attempt += 1
+            record = await self._store(record, payment, record.document.due_ms)
+        amounts = {
             registration.id: opened.amount_minor
             for registration in held
             if (opened := open_checkout_of(registration)) is not None
         }
-        value.amount_minor = sum(shares.values()) + sum(value.transferred.values())
-        value.currency = held[0].seats[0].currency
-        value.dates = shares if value.dates else {}
-        request = await self._build_checkout_request(record, value, held[0])
+        payment.amount_minor = sum(amounts.values()) + sum(payment.transferred.values())
+        payment.currency = held[0].seats[0].currency
+        payment.dates = amounts if payment.dates else {}
+        request = await self._build_checkout_request(record, payment, held[0])
         throttle = self._throttle(record.document.organizer)
         await throttle.acquire(Endpoint.CHECKOUT)
         throttle.dequeue(record.id)
         if (latest := await self._latest(record)).value.stage is not Stage.WAITING:
             return latest
         try:
-            checkout = await self.accounts.providers[value.provider].open(account.credentials, request)
+            checkout = await self.accounts.providers[payment.provider].open(account.credentials, request)
         except Rejected as error:
             _log.warning("payment_not_opened", payment=record.id, error=str(error))
             return await self._close(record, problem=str(error))
-        value.account = account.id
-        value.stage, value.provider_id, value.url = Stage.OPEN, checkout.id, checkout.url
+        payment.account = account.id
+        payment.stage, payment.provider_id, payment.url = Stage.OPEN, checkout.id, checkout.url
         due_ms = next_poll_ms(record, held, self._ports.clock.now_ms())
-        stored = await self._store(record, value, due_ms)
+        stored = await self._store(record, payment, due_ms)
         was_only_claimed = stored.value == record.value  # a worker leased the record concurrently
-        return await self._store(stored, value, due_ms) if was_only_claimed else stored
+        return await self._store(stored, payment, due_ms) if was_only_claimed else stored
 
     async def _build_checkout_request(
-        self, record: Record[PaymentRecord], value: PaymentRecord, registration: Registration
+        self, record: Record[PaymentRecord], payment: PaymentRecord, registration: Registration
     ) -> CheckoutRequest:
         document = record.document
         cached_event = await self._event_cache.latest(document.event)
         (data,) = await decrypt_registrations(self._ports.vault, [registration])
         return_url = self._links.page(self._links.signer.link(registration.id, registration.holder))
-        if value.at_door:
+        if payment.at_door:
             return_url = self._links.payer_page(registration)
-        return_url += f"/paid?lang={value.language}" if value.on_page else "/paid"
-        if not value.at_door:  # the registration drops the checkout's id once it is paid or closed
-            return_url += f"{'&' if value.on_page else '?'}payment={record.id}"
-        webhook_url = self._links.provider_webhook(value.provider, document.organizer)
+        return_url += f"/paid?lang={payment.language}" if payment.on_page else "/paid"
+        if not payment.at_door:  # the registration drops the checkout's id once it is paid or closed
+            return_url += f"{'&' if payment.on_page else '?'}payment={record.id}"
+        webhook_url = self._links.provider_webhook(payment.provider, document.organizer)
         return CheckoutRequest(
-            record.id,
-            value.attempt,
-            value.amount_minor,
-            value.currency,
-            cached_event.event.spec.title.best(value.language)[: limits.PROVIDER_TITLE_MAX_CHARS],
-            "" if data.person is None or value.at_door else data.person.email,
-            value.language,
-            return_url,
-            return_url,
-            webhook_url,
-            value.closes_ms,
+            id=record.id,
+            attempt=payment.attempt,
+            amount_minor=payment.amount_minor,
+            currency=payment.currency,
+            title=cached_event.event.spec.title.best(payment.language)[: limits.PROVIDER_TITLE_MAX_CHARS],
+            email="" if data.person is None or payment.at_door else data.person.email,
+            language=payment.language,
+            success_url=return_url,
+            cancel_url=return_url,
+            notice_url=webhook_url,
+            closes_ms=payment.closes_ms,
         )
 
     async def _poll_open(
@@ -626,16 +624,16 @@ class OnlinePayments:
         If the provider cannot close it, it is abandoned: its hold can end, another checkout can begin, and
         money that still arrives is a late payment.
         """
-        value = deepcopy(record.value)
-        provider = self.accounts.providers[value.provider]
+        payment = deepcopy(record.value)
+        provider = self.accounts.providers[payment.provider]
         await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         if (latest := await self._latest(record)).value.stage is not Stage.OPEN:
             return latest
-        must_close = not value.is_abandoned and not await self._validity.is_payable(record, registrations)
+        must_close = not payment.is_abandoned and not await self._validity.is_payable(record, registrations)
         if must_close:
-            status = await provider.close(account.credentials, value.provider_id)
+            status = await provider.close(account.credentials, payment.provider_id)
         else:
-            status = await provider.look(account.credentials, value.provider_id)
+            status = await provider.look(account.credentials, payment.provider_id)
         if status.state is ProviderPaymentState.PAID:
             is_recorded = any(
                 order.account and record.id in order.account.test_payments for order in registrations
@@ -645,53 +643,55 @@ class OnlinePayments:
             return await self._mark_paid(record, registrations, status)
         if status.state is ProviderPaymentState.CLOSED:
             return await self._close(record)
-        value.looked_ms = self._ports.clock.now_ms()
+        payment.looked_ms = self._ports.clock.now_ms()
         if must_close:
             if not await self.purchases.record_closed(record):
-                return await self._store(record, value, value.looked_ms + _RETRY_DELAY_MS)
-            value.is_abandoned, value.url = True, ""
+                return await self._store(record, payment, payment.looked_ms + _RETRY_DELAY_MS)
+            payment.is_abandoned, payment.url = True, ""
         return await self._store(
-            record, value, next_poll_ms(record, [] if value.is_abandoned else registrations, value.looked_ms)
+            record,
+            payment,
+            next_poll_ms(record, [] if payment.is_abandoned else registrations, payment.looked_ms),
         )
 
     async def _poll_paid(
         self, record: Record[PaymentRecord], account: StoredProviderAccount
     ) -> Record[PaymentRecord]:
         """Poll a paid payment for its fee, refunds and disputes, which may all come later."""
-        now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
-        if now_ms < value.looked_ms + _DAY_MS:
+        now_ms, payment = self._ports.clock.now_ms(), deepcopy(record.value)
+        if now_ms < payment.looked_ms + _DAY_MS:
             return record
         await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         try:
-            status = await self.accounts.providers[value.provider].look(
-                account.credentials, value.provider_id
+            status = await self.accounts.providers[payment.provider].look(
+                account.credentials, payment.provider_id
             )
         except Rejected as error:  # such as with the key of another account
             _log.warning("payment_not_read", payment=record.id, error=str(error))
-            value.set_mode(is_test=value.has_test_id or None)
+            payment.set_mode(is_test=payment.has_test_id or None)
         else:
-            value.update_from(status, now_ms)
+            payment.update_from(status, now_ms)
             await self.statements.add_payment(record, status)
-        value.looked_ms = now_ms
-        return await self._store(record, value, now_ms)
+        payment.looked_ms = now_ms
+        return await self._store(record, payment, now_ms)
 
     async def _announce_failures(
-        self, record: Record[PaymentRecord], holdings: Mapping[str, PaymentShare]
+        self, record: Record[PaymentRecord], shares: Mapping[str, PaymentShare]
     ) -> Record[PaymentRecord]:
         """Queue the webhooks of failed refunds that no fact reports."""
-        document, value = record.document, deepcopy(record.value)
-        for refund in value.refunds:
-            if refund.is_unannounced and (holding := holdings.get(refund.registration)):
-                registration = public_registration(holding.registration, self._links.base_url)
-                data = ChangeData(document.organizer, holding.event.id, registration)
+        document, payment = record.document, deepcopy(record.value)
+        for refund in payment.refunds:
+            if refund.is_unannounced and (share := shares.get(refund.registration)):
+                registration = public_registration(share.registration, self._links.base_url)
+                data = ChangeData(document.organizer, share.event.id, registration)
                 data.refund = PublicRefund(
-                    refund.id, refund.amount_minor, value.currency, MoneySource.PROVIDER.value, [record.id]
+                    refund.id, refund.amount_minor, payment.currency, MoneySource.PROVIDER.value, [record.id]
                 )
                 await self._webhooks.queue(ChangeKind.REFUND_FAILED, refund.id, "", data)
                 refund.is_unannounced = False
-        if value == record.value:
+        if payment == record.value:
             return record
-        return await self._store(record, value, document.due_ms)
+        return await self._store(record, payment, document.due_ms)
 
     async def _mark_paid(
         self, record: Record[PaymentRecord], registrations: Sequence[Registration], status: ProviderPayment
@@ -703,17 +703,17 @@ class OnlinePayments:
         await self.statements.add_payment(record, status)
         read_version = record.document.version
         while True:
-            value = await self._as_paid(record, status, recorded)
+            payment = await self._as_paid(record, status, recorded)
             if record.document.version != read_version:  # a webhook may have news that `status` lacks
-                value.looked_ms = 0
-            due_ms = value.paid_ms
+                payment.looked_ms = 0
+            due_ms = payment.paid_ms
             if (
-                value.is_settled
+                payment.is_settled
                 and not record.value.versions
-                and all(share.only_pays_tickets(record.id) for share in recorded)
+                and all(result.only_pays_tickets(record.id) for result in recorded)
             ):
-                due_ms = self.refunds.next_poll_ms(Record(value, record.document))
-            changed = await self.records.change(record, value, due_ms=due_ms)
+                due_ms = self.refunds.next_poll_ms(Record(payment, record.document))
+            changed = await self.records.change(record, payment, due_ms=due_ms)
             if changed is not None:
                 return changed
             latest = await self.records.get(record.document.organizer, record.id)
@@ -728,37 +728,39 @@ class OnlinePayments:
         recorded: Sequence[RecordedPaymentResult],
     ) -> PaymentRecord:
         """Return a copy of the payment marked as paid, with any immediate refunds."""
-        now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
-        value.stage, value.url, value.paid_ms = Stage.PAID, "", now_ms
-        value.amount_minor, value.reference = status.paid_minor, status.reference
-        value.update_from(status, now_ms)
+        now_ms, payment = self._ports.clock.now_ms(), deepcopy(record.value)
+        payment.stage, payment.url, payment.paid_ms = Stage.PAID, "", now_ms
+        payment.amount_minor, payment.reference = status.paid_minor, status.reference
+        payment.update_from(status, now_ms)
         late = list[tuple[PaymentShare, int]]()
         for registration, amount_minor, decided in recorded:
-            updated = value.note_decision(decided)
+            updated = payment.note_decision(decided)
             if (
-                value.is_test
+                payment.is_test
                 and updated is not None
                 and not (updated.account and record.id in updated.account.test_payments)
             ):
-                value.needs_reversal = True  # the event's rules version recorded it as real money
+                payment.needs_reversal = True  # the event's rules version recorded it as real money
             if decided.decision.outcome is not Outcome.ACCEPTED:
                 _log.error("payment_not_recorded", payment=record.id, reason=decided.decision.detail)
-                refund = self.refunds.add(value, record.id, amount_minor, RefundReason.TOO_LATE, registration)
+                refund = self.refunds.add(
+                    payment, record.id, amount_minor, RefundReason.TOO_LATE, registration
+                )
                 refund.recorded = False
             elif updated is not None:
-                for holding in await self._holdings_after_payment(record.id, updated):
-                    holder_id = holding.registration.id
-                    requested = [refund for refund in value.refunds if refund.registration == holder_id]
-                    late_minor = too_late_minor(holding) - sum(refund.amount_minor for refund in requested)
-                    if holding.is_inactive and late_minor > 0:  # the organizer may have refunded it
-                        late.append((holding, late_minor))
-        self.refunds.add_late(value, record.id, late)
-        return value
+                for share in await self._holdings_after_payment(record.id, updated):
+                    registration_id = share.registration.id
+                    requested = [other for other in payment.refunds if other.registration == registration_id]
+                    late_minor = too_late_minor(share) - sum(refund.amount_minor for refund in requested)
+                    if share.is_inactive and late_minor > 0:  # the organizer may have refunded it
+                        late.append((share, late_minor))
+        self.refunds.add_late(payment, record.id, late)
+        return payment
 
     async def _holdings_after_payment(
         self, payment_id: str, registration: Registration
     ) -> list[PaymentShare]:
-        """Return the holdings for which a payment may be too late, following transfers if cancelled."""
+        """Return the shares for which a payment may be too late, following transfers if cancelled."""
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is not EventStatus.CANCELLED:
             return [payment_share_of(event, registration, payment_id)]
@@ -766,20 +768,20 @@ class OnlinePayments:
 
     async def _close(self, record: Record[PaymentRecord], problem: str = "") -> Record[PaymentRecord]:
         """Record that the checkout is closed."""
-        now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
-        value.problem = problem
-        if not (value.is_abandoned or await self.purchases.record_closed(record)):
-            return await self._store(record, value, now_ms + _RETRY_DELAY_MS)
-        value.stage, value.url = Stage.CLOSED, ""
+        now_ms, payment = self._ports.clock.now_ms(), deepcopy(record.value)
+        payment.problem = problem
+        if not (payment.is_abandoned or await self.purchases.record_closed(record)):
+            return await self._store(record, payment, now_ms + _RETRY_DELAY_MS)
+        payment.stage, payment.url = Stage.CLOSED, ""
         expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * _DAY_MS
-        changed = await self.records.change(record, value, due_ms=0, expires_ms=expires_ms)
+        changed = await self.records.change(record, payment, due_ms=0, expires_ms=expires_ms)
         return changed or await self._latest(record)
 
     async def _store(
-        self, record: Record[PaymentRecord], value: PaymentRecord, due_ms: int
+        self, record: Record[PaymentRecord], payment: PaymentRecord, due_ms: int
     ) -> Record[PaymentRecord]:
         """Store a change, and return the new record, or the latest one after a concurrent change."""
-        return await self.records.change(record, value, due_ms=due_ms) or await self._latest(record)
+        return await self.records.change(record, payment, due_ms=due_ms) or await self._latest(record)
 
     async def _latest(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         return await self.records.get(record.document.organizer, record.id) or record

@@ -1,5 +1,10 @@
-"""API operations on online payments: start a payment, list an event's payments, refund, and receive the
-providers' webhooks."""
+"""The HTTP API for online payments through a provider such as Stripe.
+
+A buyer calls `pay` and is sent to the provider's checkout page. After the payment, the provider calls
+`receive_webhook`, which only schedules a poll: background work then reads the result and confirms the
+tickets. The other operations let the organizer list payments, refund them, and deal with disputes and failed
+refunds.
+"""
 
 from __future__ import annotations
 
@@ -249,8 +254,10 @@ class OnlinePaymentOperations:
         return response
 
     async def _validate_return_url(self, access: RegistrationAccess, url: str) -> None:
-        """Prevent open redirects: anybody can get a link, so link holders may use only the organizer's
-        sites.
+        """Prevent open redirects.
+
+        Anybody can register and get a registration's link, so a caller with a link instead of an API key may
+        return only to the organizer's websites.
         """
         origin = origin_of(url)
         if not origin:
@@ -325,6 +332,7 @@ class OnlinePaymentOperations:
         event = access.cached_event.event
         registration = access.registration
         record = await self._payments.records.get(event.organizer, payment_id)
+        # `versions` is keyed by the registrations in which this payment's money has changed.
         is_related = record is not None and (
             registration.id in {record.value.registration, *record.value.versions}
             or any(line.payment.id == payment_id for line in statement_of(event, registration).payments)
@@ -342,9 +350,9 @@ class OnlinePaymentOperations:
         organizer = access.cached_event.event.organizer
         registration = access.registration
         record = await self._payments.records.get(organizer, body.payment)
-        holding = payment_share_of(access.cached_event.event, registration, body.payment)
+        share = payment_share_of(access.cached_event.event, registration, body.payment)
         if record is None or not (
-            holding.line.held_minor or registration.id in {record.value.registration, *record.value.versions}
+            share.line.held_minor or registration.id in {record.value.registration, *record.value.versions}
         ):
             raise Problem("unknown_payment")
         idempotency_key = request.recorded_key
@@ -356,7 +364,8 @@ class OnlinePaymentOperations:
                 return record, True
         if body.seat:
             await check_refunded_ticket(self._gateway, access, body.seat)
-        refundable_minor = min(holding.unsent_minor, record.value.returnable_minor)
+        # Refund no more than this registration still has of the payment, or than the provider can return.
+        refundable_minor = min(share.unsent_minor, record.value.returnable_minor)
         amount_minor = refundable_minor if body.amount_minor is None else body.amount_minor
         if not 0 < amount_minor <= refundable_minor:
             maximum = MoneyParam(refundable_minor, record.value.currency)
@@ -364,18 +373,18 @@ class OnlinePaymentOperations:
             if record.value.withdrawn_minor:
                 fault = "payment_disputed"
             raise invalid_body(FieldFault("/amount_minor", fault, {"most": maximum}))
-        value = deepcopy(record.value)
+        payment = deepcopy(record.value)
         failures = await self._payments.failures.for_payment(
-            Record(value, record.document), {registration.id: holding}
+            Record(payment, record.document), {registration.id: share}
         )
-        _settle_retried([failure for failure in failures if failure.holding is holding], amount_minor)
+        _settle_retried([failure for failure in failures if failure.holding is share], amount_minor)
         refund = self._payments.refunds.add(
-            value, record.id, amount_minor, RefundReason.DECIDED, registration
+            payment, record.id, amount_minor, RefundReason.DECIDED, registration
         )
         refund.key, refund.accept_less, refund.seat = idempotency_key, body.accept_less, body.seat
         # This request sends the refund. If a worker claimed the payment meanwhile, the result would be lost.
         lease_end_ms = self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
-        return await self._payments.records.change(record, value, due_ms=lease_end_ms), False
+        return await self._payments.records.change(record, payment, due_ms=lease_end_ms), False
 
     @Operation(
         "GET",
@@ -407,12 +416,12 @@ class OnlinePaymentOperations:
     async def read_unsendable(self, event: Event) -> UnsentRefunds:
         """Return the event's money that cannot be refunded automatically."""
         sums = UnsentRefunds()
-        unsent = await self._payments.problems.find_unsendable(event.organizer)
-        for registration_id, payments in unsent.by_registration.items():
-            if payments[0].event.id == event.id and (
+        unsendable = await self._payments.problems.find_unsendable(event.organizer)
+        for registration_id, stuck_payments in unsendable.by_registration.items():
+            if stuck_payments[0].event.id == event.id and (
                 registration := await self._queries.registration(registration_id)
             ):
-                refund_minor, unsent_minor = unsent.preview(registration, cancelled=True)
+                refund_minor, unsent_minor = unsendable.preview(registration, cancelled=True)
                 sums.unsent_minor += unsent_minor
                 gets_nothing = refund_minor > 0 and unsent_minor == refund_minor
                 sums.registrations += gets_nothing
@@ -458,25 +467,25 @@ class OnlinePaymentOperations:
     async def mark_as_test(self, payment_id: str, event: Event) -> PaymentShown:
         """Mark a payment as a test, unless the provider reports it as live."""
         record = await self._load(event.organizer, payment_id)
-        value = deepcopy(record.value)
+        payment = deepcopy(record.value)
         accounts = self._payments.accounts
-        if record.document.event != event.id or value.stage is not Stage.PAID:
+        if record.document.event != event.id or payment.stage is not Stage.PAID:
             raise Problem("unknown_payment")
-        if value.mode is PaymentMode.UNKNOWN:
+        if payment.mode is PaymentMode.UNKNOWN:
             if account := await accounts.current_account(event.organizer):
                 with suppress(Rejected):
-                    credentials = account.resolve(value.account_id).credentials
-                    value.set_mode(
+                    credentials = account.resolve(payment.account_id).credentials
+                    payment.set_mode(
                         is_test=(
-                            await accounts.providers[value.provider].look(credentials, value.provider_id)
+                            await accounts.providers[payment.provider].look(credentials, payment.provider_id)
                         ).is_test
                     )
             # This has no effect if the provider has just reported the mode.
-            value.set_mode(is_test=True)
-        changed = await self._payments.records.change(record, value, due_ms=self._clock.now_ms())
+            payment.set_mode(is_test=True)
+        changed = await self._payments.records.change(record, payment, due_ms=self._clock.now_ms())
         if changed is None:
             raise Problem("unavailable").retry_after(1)
-        if value.mode is PaymentMode.LIVE:
+        if payment.mode is PaymentMode.LIVE:
             raise Problem("real_payment")
         return await self._organizer_view(await self._payments.advance(changed))
 
@@ -520,25 +529,27 @@ class OnlinePaymentOperations:
         """Receive a provider's webhook, and schedule a poll of the payment that it is about."""
         body = await request.body(limits.PROVIDER_NOTICE_MAX_BYTES)
         organizer = request.params["organizer"]
-        stored = await self._payments.accounts.current_account(organizer)
-        accounts = stored.accounts_at(request.params["provider"]) if stored else []
+        current_account = await self._payments.accounts.current_account(organizer)
+        accounts = current_account.accounts_at(request.params["provider"]) if current_account else []
         if not accounts:
             self._webhooks.count_junk()
             raise Problem("not_found")
         account = accounts[0]
         try:
-            account, payment = await self._verify(request, body, accounts)
+            account, payment_id = await self._verify(request, body, accounts)
         except Rejected as error:
+            # Anybody can post here. A bad signature points to a wrong signing secret only if the request
+            # names a paid payment whose webhook is missing.
             lacks_webhook = partial(self._payments.lacks_webhook, account)
             if await self._webhooks.count_rejected(organizer, body, str(error), lacks_webhook):
                 await self._payments.accounts.record_check(organizer, account, SecretCheck.REFUSED)
             raise Problem("not_found") from None
         self._webhooks.count_accepted()
-        if payment is not None:
-            if payment.startswith(CHECK_PAYMENT_PREFIX):
-                await self._checks.record_webhook(organizer, payment)
+        if payment_id is not None:
+            if payment_id.startswith(CHECK_PAYMENT_PREFIX):  # a test payment of the account check
+                await self._checks.record_webhook(organizer, payment_id)
             else:
-                await self._payments.make_due(organizer, payment)
+                await self._payments.make_due(organizer, payment_id)
             if account.notice_secret and account.notice_secret_check is SecretCheck.NOT_CHECKED:
                 await self._webhooks.forget_refusals(organizer)  # they concerned the previous secret
             await self._payments.accounts.record_check(organizer, account, SecretCheck.ACCEPTED)
@@ -547,10 +558,13 @@ class OnlinePaymentOperations:
     async def _verify(
         self, request: HttpRequest, body: bytes, accounts: Sequence[StoredProviderAccount]
     ) -> tuple[StoredProviderAccount, str | None]:
-        """Return the account that sent a webhook and the id of its payment. Raises `Rejected`."""
+        """Return the account that sent a webhook and the id of its payment. Raises `Rejected`.
+
+        Each account is tried in turn, because a replaced account still sends webhooks about its payments.
+        """
         account, *remaining_accounts = accounts
-        if account.provider == "mollie" and (payment := await self._payment_in_url(request, body)):
-            return account, payment
+        if account.provider == "mollie" and (payment_id := await self._payment_in_url(request, body)):
+            return account, payment_id
         provider = self._payments.accounts.providers[account.provider]
         try:
             return account, await provider.noticed(
@@ -574,7 +588,10 @@ class OnlinePaymentOperations:
 
 
 def _settle_retried(failures: Sequence[FailedRefund], amount_minor: int) -> None:
-    """Mark as resolved the failed refunds that a new refund of `amount_minor` covers in full."""
+    """Mark as resolved (`seen`) the failed refunds that a new refund of `amount_minor` covers in full.
+
+    If refunds of 10 and 20 EUR have failed, a new refund of 25 EUR resolves only the first.
+    """
     for failure in failures:
         amount_minor -= failure.owed_minor
         failure.refund.seen = failure.refund.seen or amount_minor >= 0
@@ -582,36 +599,36 @@ def _settle_retried(failures: Sequence[FailedRefund], amount_minor: int) -> None
 
 def payment_out(record: Record[PaymentRecord]) -> PaymentShown:
     """Build the payer's view of a payment."""
-    value = record.value
+    payment = record.value
     return PaymentShown(
-        record.id,
-        value.registration,
-        value.stage,
-        value.url or None,
-        value.amount_minor,
-        value.currency,
-        value.fee_minor,
-        format_timestamp(value.paid_ms) if value.paid_ms else None,
-        value.disputed,
-        value.dispute_status is DisputeStatus.WON,
-        [_refund_out(refund) for refund in value.refunds],
-        value.problem,
-        dispute_status=value.dispute_status or UNSET,
-        respond_by=format_timestamp(value.respond_by_ms) if value.respond_by_ms else UNSET,
-        withdrawn_minor=value.withdrawn_minor or UNSET,
-        mode=value.mode,
+        id=record.id,
+        registration=payment.registration,
+        state=payment.stage,
+        url=payment.url or None,
+        amount_minor=payment.amount_minor,
+        currency=payment.currency,
+        fee_minor=payment.fee_minor,
+        paid_at=format_timestamp(payment.paid_ms) if payment.paid_ms else None,
+        disputed=payment.disputed,
+        dispute_won=payment.dispute_status is DisputeStatus.WON,
+        refunds=[_refund_out(refund) for refund in payment.refunds],
+        problem=payment.problem,
+        dispute_status=payment.dispute_status or UNSET,
+        respond_by=format_timestamp(payment.respond_by_ms) if payment.respond_by_ms else UNSET,
+        withdrawn_minor=payment.withdrawn_minor or UNSET,
+        mode=payment.mode,
     )
 
 
 def _refund_out(refund: OnlineRefund) -> RefundOut:
     return RefundOut(
-        refund.id,
-        refund.registration,
-        refund.amount_minor,
-        refund.shown_state,
-        refund.reason,
-        format_timestamp(refund.at_ms),
-        refund.detail,
+        id=refund.id,
+        registration=refund.registration,
+        amount_minor=refund.amount_minor,
+        state=refund.shown_state,
+        reason=refund.reason,
+        at=format_timestamp(refund.at_ms),
+        detail=refund.detail,
         unsettled=False,
         owed=False,
         owed_to=None,

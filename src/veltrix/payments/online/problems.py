@@ -1,7 +1,10 @@
 """Tracks the online payments that need the organizer's attention.
 
-These are disputed payments, payments with a failed refund, and payments whose refund is waiting because the
-organizer's balance at the provider is too low. Amounts named `_minor` are in minor units, such as cents.
+A buyer may dispute a payment, a refund may fail, or a refund may wait because the organizer's balance at the
+provider is too low. After working on a paid payment, the background worker calls
+`PaymentProblemIndex.update`. If a refund of €20 has failed, for example, the payment is then listed until the
+organizer sends the refund again or dismisses the problem, perhaps after repaying it in cash. Amounts named
+`_minor` are in cents or the like.
 """
 
 from __future__ import annotations
@@ -117,13 +120,13 @@ class WaitingRefundIndex:
         self._clock = ports.clock
         self._index = RecordStore(ports.documents, signer, ports.entropy, "waiting_refund", WaitingSum)
 
-    async def update(self, organizer: str, payment: str, value: WaitingSum) -> None:
+    async def update(self, organizer: str, payment: str, waiting: WaitingSum) -> None:
         existing = await self._index.get(organizer, payment)
-        if not (value.amount_minor or value.disputed_minor):
+        if not (waiting.amount_minor or waiting.disputed_minor):
             if existing is not None:
                 await self._index.remove(organizer, payment)
-        elif existing is None or existing.value != value:
-            await self._index.put(organizer, payment, existing, value, self._clock.now_ms())
+        elif existing is None or existing.value != waiting:
+            await self._index.put(organizer, payment, existing, waiting, self._clock.now_ms())
             _log.info("refund_awaits_balance", organizer=organizer, payment=payment)
 
     async def entries(self, organizer: str) -> list[Record[WaitingSum]]:
@@ -182,6 +185,7 @@ class PaymentProblemIndex:
             payment = record.value
             if not payment.blocks_automatic_refunds:
                 continue
+            # All registrations that the payment paid for, or to which its money has moved since.
             known_ids = (payment.registration, *payment.dates, *payment.transferred, *payment.versions)
             shares = await self._failures.holdings.find_all(record.id, (), known_ids)
             failures = await self._failures.for_payment(record, shares)
@@ -221,17 +225,20 @@ class PaymentProblemIndex:
         Several processes may do this at once. Each reads the payment again after it has written, so the last
         one to write leaves the latest state.
         """
-        value = record.value
+        payment = record.value
         organizer = record.document.organizer
-        if not (value.refunds or value.listed or _has_problem(value)):
+        if not (payment.refunds or payment.listed or _has_problem(payment)):
             return record
         indexed = None
         while (latest := await self._payments.get(organizer, record.id)) and latest.value != indexed:
             await self._write_indexes(latest)
             indexed = latest.value
-        if _has_problem(value) == value.listed:
+        # `listed` remembers that the payment is indexed, so that a later call removes a solved problem.
+        if _has_problem(payment) == payment.listed:
             return record
-        return await self._payments.change(record, replace_fields(value, listed=not value.listed)) or record
+        return (
+            await self._payments.change(record, replace_fields(payment, listed=not payment.listed)) or record
+        )
 
     async def _write_indexes(self, record: Record[PaymentRecord]) -> None:
         organizer, event = record.document.organizer, record.document.event
@@ -252,25 +259,26 @@ class PaymentProblemIndex:
         draft = Record(deepcopy(record.value), record.document)
         failures = await self._failures.for_payment(draft)
         problems = _open_problems(draft.value, failures)
-        settled = set[str]()
+        resolved_refund_ids = set[str]()
         is_owed = any(failure.owed_minor for failure in failures)  # if so, `returned` covers only these
         for failure in failures:
             is_returned = returned and (failure.owed_minor > 0 if is_owed else failure.is_open)
             if is_returned and not await self._record_manual_refund(draft, failure):
                 return None
             if returned or failure.refund.nothing_owed:
-                settled.add(failure.refund.id)
+                resolved_refund_ids.add(failure.refund.id)
+        # Apply the result to the latest record, which a worker may have changed meanwhile.
         for _ in range(_WRITE_ATTEMPTS):
             latest = await self._payments.get(record.document.organizer, record.id)
             if latest is None:
                 return None
-            value = deepcopy(latest.value)
-            value.dismissed += [problem for problem in problems if problem not in value.dismissed]
-            for refund in value.refunds:
-                refund.seen = refund.seen or refund.id in settled
-            for registration, version in draft.value.versions.items():
-                value.note_version(registration, version)
-            if (changed := await self._payments.change(latest, value)) is not None:
+            payment = deepcopy(latest.value)
+            payment.dismissed += [problem for problem in problems if problem not in payment.dismissed]
+            for refund in payment.refunds:
+                refund.seen = refund.seen or refund.id in resolved_refund_ids
+            for registration_id, version in draft.value.versions.items():
+                payment.note_version(registration_id, version)
+            if (changed := await self._payments.change(latest, payment)) is not None:
                 return await self.update(changed)
         return None
 
@@ -284,7 +292,7 @@ class PaymentProblemIndex:
         amount_minor = failure.owed_minor or min(refund.amount_minor, failure.holding.unsent_minor)
         if not amount_minor:
             return True
-        if refund.recorded:
+        if refund.recorded:  # otherwise the money never reached a registration, so nothing is booked
             command = RecordRefund(
                 registration.id, registration.person, amount_minor, MoneySource.BY_HAND, draft.id, (draft.id,)
             )
@@ -297,22 +305,22 @@ class PaymentProblemIndex:
                 return False
             updated = draft.value.note_decision(decided) or registration
             failure.holding = payment_share_of(failure.holding.event, updated, draft.id)
-        returned = replace_fields(refund, amount_minor=amount_minor, seen=True)
-        await self._refunds.notify_payer(draft, returned, failure.holding)
+        manual_refund = replace_fields(refund, amount_minor=amount_minor, seen=True)
+        await self._refunds.notify_payer(draft, manual_refund, failure.holding)
         return True
 
 
-def _has_problem(value: PaymentRecord) -> bool:
-    return bool(value.dispute_problems) or value.blocks_automatic_refunds
+def _has_problem(payment: PaymentRecord) -> bool:
+    return bool(payment.dispute_problems) or payment.blocks_automatic_refunds
 
 
-def _waiting_sum(value: PaymentRecord) -> WaitingSum:
-    if value.is_overdrawn:
-        return WaitingSum(value.provider, value.currency, disputed_minor=value.waiting_minor)
-    return WaitingSum(value.provider, value.currency, value.waiting_minor, payments=1)
+def _waiting_sum(payment: PaymentRecord) -> WaitingSum:
+    if payment.is_overdrawn:  # after a chargeback, these refunds would return more than was paid
+        return WaitingSum(payment.provider, payment.currency, disputed_minor=payment.waiting_minor)
+    return WaitingSum(payment.provider, payment.currency, payment.waiting_minor, payments=1)
 
 
-def _open_problems(value: PaymentRecord, failures: Sequence[FailedRefund]) -> list[str]:
+def _open_problems(payment: PaymentRecord, failures: Sequence[FailedRefund]) -> list[str]:
     """Return the problems that were not dismissed: ids of failed refunds, `DISPUTE` or `LOST_DISPUTE`."""
     refund_ids = [failure.refund.id for failure in failures if failure.is_open]
-    return [name for name in refund_ids if name not in value.dismissed] + value.dispute_problems
+    return [name for name in refund_ids if name not in payment.dismissed] + payment.dispute_problems

@@ -1,8 +1,12 @@
-"""Finds the registrations that an online payment pays for, and submits the payment's commands to the log.
+"""Connects an online payment to the registrations that it pays for.
 
-Usually there is one registration. In a booking, the registrations for several occurrences (`dates`) share one
-payment, and each gets its own command. Commands are decided asynchronously and are idempotent, so callers
-repeat them after a crash or while the decision is pending.
+Usually there is one registration. But a booking of three evenings (occurrences) of a class at 10 EUR has
+three, which share one checkout of 30 EUR at the provider. The payment's `dates` then maps each registration
+id to its 10 EUR. `hold` reserves their seats for the checkout, and `record_paid` or `record_closed` reports
+how it ended.
+
+Each of these sends one command per registration. Commands are decided (accepted or refused) asynchronously
+and are idempotent, so callers repeat them after a crash or while the decision is pending.
 """
 
 from __future__ import annotations
@@ -56,6 +60,7 @@ class RecordedPaymentResult(NamedTuple):
         updated = None if self.decided.result_fact is None else self.decided.result_fact.fact.registration
         if updated is None or updated.account is UNSET or updated.version <= self.registration.version:
             return False
+        # The account lists what each part of a payment is used for (its `pot`): a price, a fee or a refund.
         return self.amount_minor == sum(
             funds.amount_minor
             for funds in updated.account.funds
@@ -85,11 +90,10 @@ class Purchases:
     async def registrations_to_pay(
         self, registration: Registration, *, all_dates: bool
     ) -> list[Registration]:
-        """Return the registrations to pay in one checkout: the given registration, or its booking's unpaid
-        ones.
+        """Return the registrations to pay in one checkout.
 
-        With `all_dates`, this also applies to bookings that are already confirmed because they were to be
-        paid at the door.
+        A booking that is held until payment is paid as a whole. One that is already confirmed, because it was
+        to be paid at the door, is paid as a whole only with `all_dates`.
         """
         # A registration is incomplete while it is held and waits for the rest of its booking.
         if not is_incomplete(registration):
@@ -106,11 +110,11 @@ class Purchases:
         that expect a bank transfer.
         """
         return [
-            booked.registration
-            for booked in dates
-            if booked.is_active and is_held_until_paid(booked.registration)
-            if awaits_payment(booked.registration)
-            or await self._online_sales.accepts_real_payments(booked.event)
+            occurrence.registration
+            for occurrence in dates
+            if occurrence.is_active and is_held_until_paid(occurrence.registration)
+            if awaits_payment(occurrence.registration)
+            or await self._online_sales.accepts_real_payments(occurrence.event)
         ]
 
     async def unpaid_confirmed(
@@ -120,7 +124,7 @@ class Purchases:
 
         They must all have the same open checkout, or none.
         """
-        owed = [
+        unpaid = [
             occurrence.registration
             for occurrence in dates
             if occurrence.is_active
@@ -130,10 +134,10 @@ class Purchases:
             and await self._online_sales.accepts_real_payments(occurrence.event)
         ]
         primary = next(
-            (candidate for candidate in owed if candidate.id == registration.id),
-            owed[0] if owed else registration,
+            (candidate for candidate in unpaid if candidate.id == registration.id),
+            unpaid[0] if unpaid else registration,
         )
-        return [candidate for candidate in owed if _opened_id(candidate) == _opened_id(primary)]
+        return [candidate for candidate in unpaid if _opened_id(candidate) == _opened_id(primary)]
 
     async def load_registrations(self, payment: PaymentRecord) -> list[Registration]:
         """Load the payer's registrations that a payment is for, starting with its main registration."""
@@ -156,19 +160,22 @@ class Purchases:
         """
         held: list[Registration] = []
         for registration in registrations:
-            opened = open_checkout_of(registration)
+            checkout = open_checkout_of(registration)
             updated: Registration | None = registration
-            if opened is None and record.value.dates:
+            # A payment for a single registration has no `dates`, and was opened by the buyer's request.
+            if checkout is None and record.value.dates:
                 updated = await self._open(record, registration, "open")
             elif (
-                opened is not None and opened.id == record.id and self._needs_extension(record, registration)
+                checkout is not None
+                and checkout.id == record.id
+                and self._needs_extension(record, registration)
             ):
                 minute = self._ports.clock.now_ms() // _EXTEND_INTERVAL_MS  # one extension per minute
                 updated = await self._open(record, registration, f"{_EXTEND_COMMAND}/{minute}")
             if updated is None:
                 return None
-            opened = open_checkout_of(updated)
-            if opened is None or opened.id != record.id:
+            checkout = open_checkout_of(updated)
+            if checkout is None or checkout.id != record.id:
                 return []
             held.append(updated)
         return held
@@ -178,13 +185,14 @@ class Purchases:
     ) -> list[RecordedPaymentResult] | None:
         """Record each registration's share of the payment. Returns None if a command is not decided yet."""
         recorded = []
-        dates = record.value.dates | record.value.transferred
+        shares_minor = record.value.dates | record.value.transferred
         for registration in (*registrations, *await self.load_transferred(record.value)):
-            is_announced = record.value.one_mail and registration.id not in record.value.transferred
-            amount_minor = dates.get(registration.id, 0)
+            # One mail reports the whole payment, but the new holder of a transferred ticket is not in it.
+            is_in_joint_mail = record.value.one_mail and registration.id not in record.value.transferred
+            amount_minor = shares_minor.get(registration.id, 0)
             if registration.id == record.value.registration:
                 # The main registration gets whatever the other shares leave.
-                amount_minor = paid_minor - sum(dates.values()) + amount_minor
+                amount_minor = paid_minor - sum(shares_minor.values()) + amount_minor
             command = RecordPayment(
                 registration.id,
                 registration.person,
@@ -193,7 +201,7 @@ class Purchases:
                 MoneySource.PROVIDER,
                 question=record.id,
                 practice=record.value.in_test_mode,
-                moved=is_announced or UNSET,  # suppresses the registration's own mail
+                moved=is_in_joint_mail or UNSET,  # suppresses the registration's own mail
                 payer=record.value.orders.get(registration.id, UNSET),
             )
             if record.value.is_test and await self.can_decide(
@@ -204,7 +212,7 @@ class Purchases:
             if decided is None:
                 return None
             recorded.append(RecordedPaymentResult(registration, amount_minor, decided))
-        if dates:
+        if shares_minor:
             await self.bookings.settle_after_payment(registrations[0], [share.decided for share in recorded])
         if record.value.one_mail:
             await self._send_paid_mail(record, recorded)
@@ -212,9 +220,9 @@ class Purchases:
 
     async def record_closed(self, record: Record[PaymentRecord]) -> bool:
         """Record that the checkout is closed. False if that is not decided yet."""
-        for registration in [*record.value.dates] or [record.value.registration]:
-            command = ClosePayment(registration, record.id)
-            if await self.submit(record, command, _command_name("closed", record, registration)) is None:
+        for registration_id in [*record.value.dates] or [record.value.registration]:
+            command = ClosePayment(registration_id, record.id)
+            if await self.submit(record, command, _command_name("closed", record, registration_id)) is None:
                 return False
         return True
 
@@ -276,16 +284,18 @@ class Purchases:
         if not accepted:
             return
         await self._ports.queries.sync_reads()  # the mail says what is left to pay
-        paid = {share.registration.id: share.amount_minor for share in accepted}
+        paid_by_id = {share.registration.id: share.amount_minor for share in accepted}
         (first,) = await self._load([accepted[0].registration.id])
         order = await self.bookings.order_occurrences(first)
         paid_occurrences = [
             occurrence
             for occurrence in order.held
-            if occurrence.is_active and occurrence.registration.id in paid
+            if occurrence.is_active and occurrence.registration.id in paid_by_id
         ]
-        if paid_minor := sum(paid[occurrence.registration.id] for occurrence in paid_occurrences):
-            paid_minor += sum(paid.get(registration, 0) for registration in record.value.transferred)
+        if paid_minor := sum(paid_by_id[occurrence.registration.id] for occurrence in paid_occurrences):
+            paid_minor += sum(
+                paid_by_id.get(registration_id, 0) for registration_id in record.value.transferred
+            )
             await self._mails.notify_paid_or_cancelled(
                 record.document.organizer, record.id, paid_occurrences, paid_minor, order.due_minor
             )
@@ -306,10 +316,10 @@ def open_checkout_of(registration: Registration) -> OpenedPayment | None:
 
 
 def closing_periods(numbered: NumberedFact) -> int:
-    """Return for how many `PAYMENT_CLOSING_S` periods a hold has been extended because its checkout is not
-    closed yet.
+    """Return how long an expired hold has waited for its checkout to close, in `PAYMENT_CLOSING_S` periods.
 
-    The result is 0 for any other kind of fact.
+    Seats are not released while the buyer could still pay, so the hold is extended period by period.
+    `numbered` is the message about a registration's change; the result is 0 unless that is such an extension.
     """
     registration = numbered.fact.registration
     if registration is None or numbered.fact.kind is not FactKind.REGISTRATION_HOLD_EXTENDED:
@@ -317,13 +327,14 @@ def closing_periods(numbered: NumberedFact) -> int:
     checkout = open_checkout_of(registration)
     if checkout is None or checkout.closing_until_ms is UNSET:
         return 0
+    # Only the final deadline for closing is stored, so derive the time at which closing began.
     since_ms = checkout.closing_until_ms - limits.PAYMENT_CLOSING_DAYS_MAX * limits.DAY_MS
     return max(0, numbered.log_time_ms - since_ms) // (limits.PAYMENT_CLOSING_S * 1000)
 
 
 def _opened_id(registration: Registration) -> str:
-    opened = open_checkout_of(registration)
-    return "" if opened is None else opened.id
+    checkout = open_checkout_of(registration)
+    return "" if checkout is None else checkout.id
 
 
 def _command_name(name: str, record: Record[PaymentRecord], registration: str) -> str:

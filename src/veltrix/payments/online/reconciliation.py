@@ -1,6 +1,8 @@
-"""Reconciles the stored online payments with the provider's list, and reports every difference.
+"""Compares our stored online payments with the payment provider's list, and reports every difference.
 
-In the API's names, "here" and "ours" refer to Veltrix, and "there" and "theirs" to the provider.
+An organizer runs this to find, say, a refund that was made in the provider's dashboard but is missing from
+our books. The first pass looks up each of the provider's payments in our records. The second finds our paid
+records that the first pass did not see. Both run for each provider account that was in use in the period.
 """
 
 from __future__ import annotations
@@ -36,12 +38,12 @@ _TIME_SCHEMA: Final = {"type": "string", "format": "date-time"}
 class Difference(StrEnum):
     """How a payment differs."""
 
-    UNKNOWN_HERE = "unknown_here"
-    NOT_PAID_HERE = "not_paid_here"
-    UNKNOWN_THERE = "unknown_there"
+    UNKNOWN_HERE = "unknown_here"  # only the provider has the payment
+    NOT_PAID_HERE = "not_paid_here"  # paid at the provider, but not in our record
+    UNKNOWN_THERE = "unknown_there"  # only we have the payment
     OTHER_AMOUNT = "other_amount"
-    REFUND_MISSING_HERE = "refund_missing_here"
-    REFUND_MISSING_THERE = "refund_missing_there"
+    REFUND_MISSING_HERE = "refund_missing_here"  # the provider has refunded more than we know of
+    REFUND_MISSING_THERE = "refund_missing_there"  # the provider has refunded less
 
 
 class DifferenceOut(msgspec.Struct):
@@ -127,9 +129,9 @@ class Reconciliation:
         """Return earlier accounts that have payments in the scope. The others' keys may be revoked."""
         if len(account.by_id) == 1:
             return []
-        used = set[str]()
+        used_account_ids = set[str]()
         async for page in paid_records(self._records, scope.organizer, scope.event):
-            used.update(
+            used_account_ids.update(
                 account.resolve(record.value.account_id).id
                 for record in page
                 if scope.since_ms <= record.document.created_ms <= scope.until_ms
@@ -139,13 +141,17 @@ class Reconciliation:
         return [
             former
             for former in account.by_id.values()
-            if former.id in used - {account.id} and former.provider in self._providers
+            if former.id in used_account_ids - {account.id} and former.provider in self._providers
         ]
 
     async def _compare(
         self, scope: ComparedScope, account: StoredProviderAccount, current: StoredProviderAccount
     ) -> AsyncIterator[tuple[list[DifferenceOut], int]]:
-        """Compare the provider's payments, then report stored ones that it lacks. Only ids stay in memory."""
+        """Run both passes for `account`, keeping only ids in memory.
+
+        `current` is the organizer's current account. It contains the earlier ones, and so can resolve which
+        account a stored payment belongs to.
+        """
         organizer, event, since_ms, until_ms = scope
         provider = self._providers[account.provider]
         seen_ids = set[str]()
@@ -158,6 +164,7 @@ class Reconciliation:
                 if not provider_payment.payment.startswith(PAYMENT_ID_PREFIX):
                     continue  # another shop uses the same provider account
                 record = await find_payment_record(self._records, organizer, provider_payment)
+                # A payment without a record could be for any event, so the event filter keeps it.
                 if record is None or not event or record.document.event == event:
                     is_settled = record is None and await self._is_settled(organizer, provider_payment)
                     differences += [] if is_settled else _differences(record, provider_payment)
@@ -182,8 +189,11 @@ class Reconciliation:
                 return
 
     async def _is_settled(self, organizer: str, provider_payment: KnownPayment) -> bool:
-        item = await self._unaccounted.get(organizer, derived_id(provider_payment.id))
-        return item is not None and not await self._unaccounted.is_unsettled(item.value)
+        """Whether a payment without a record was already reported to the organizer and has been dealt
+        with.
+        """
+        unaccounted = await self._unaccounted.get(organizer, derived_id(provider_payment.id))
+        return unaccounted is not None and not await self._unaccounted.is_unsettled(unaccounted.value)
 
 
 class ReconciliationOperations:
@@ -250,8 +260,8 @@ def _differences(record: Record[PaymentRecord] | None, provider_payment: KnownPa
                 theirs_minor=provider_payment.paid_minor,
             )
         ]
-    value = record.value
-    if value.stage is not Stage.PAID:
+    payment = record.value
+    if payment.stage is not Stage.PAID:
         return [
             _difference(
                 Difference.NOT_PAID_HERE,
@@ -261,12 +271,14 @@ def _differences(record: Record[PaymentRecord] | None, provider_payment: KnownPa
                 theirs_minor=provider_payment.paid_minor,
             )
         ]
-    if (value.amount_minor, value.currency) != (provider_payment.paid_minor, provider_payment.currency):
-        amounts = value.amount_minor, provider_payment.paid_minor
+    if (payment.amount_minor, payment.currency) != (provider_payment.paid_minor, provider_payment.currency):
+        amounts = payment.amount_minor, provider_payment.paid_minor
         return [_difference(Difference.OTHER_AMOUNT, record, provider_payment, *amounts)]
-    ours_minor = value.accepted_minor
+    # A requested refund may or may not have reached the provider. With 10 EUR accepted and 5 EUR requested,
+    # any total from 10 to 15 EUR agrees. None means that the provider's total is unknown.
+    ours_minor = payment.accepted_minor
     requested_minor = sum(
-        refund.amount_minor for refund in value.refunds if refund.state is RefundState.REQUESTED
+        refund.amount_minor for refund in payment.refunds if refund.state is RefundState.REQUESTED
     )
     if (
         provider_payment.refunded_minor is None
@@ -286,29 +298,29 @@ def _difference(
     theirs_minor: int,
 ) -> DifferenceOut:
     """Build a difference. Its translated description and remedy are added later."""
-    value = None if record is None else record.value
-    payment = (
+    stored = None if record is None else record.value
+    payment_id = (
         record.id if record is not None else provider_payment.payment if provider_payment is not None else ""
     )
     provider_id = (
         provider_payment.id
         if provider_payment is not None
-        else value.provider_id
-        if value is not None
+        else stored.provider_id
+        if stored is not None
         else ""
     )
     currency = (
         provider_payment.currency
         if provider_payment is not None
-        else value.currency
-        if value is not None
+        else stored.currency
+        if stored is not None
         else ""
     )
     event = None if record is None else record.document.event
-    registration = None if value is None else value.registration
+    registration = None if stored is None else stored.registration
     return DifferenceOut(
         kind,
-        payment,
+        payment_id,
         provider_id,
         event,
         registration,

@@ -1,8 +1,11 @@
-"""The stored record of an online payment: its checkout, refunds and dispute. `lifecycle.py` advances it.
+"""The stored record of an online payment's state at the provider. `lifecycle.py` advances it.
 
-The record mirrors the provider's state. The money is also booked in each registration's "account" by
-commands, which the decider (the service that applies the business rules) accepts or refuses. The personal
-data in the record is encrypted with the payer's own key.
+A record begins with the checkout (the provider's payment page), and later collects refunds and any dispute.
+The money is booked separately, in the account of each registration that it pays for.
+
+Suppose a payment has a refund of 10 EUR that was paid out, one of 20 EUR that the provider holds back until
+the organizer's balance suffices, and one of 5 EUR that we have yet to send. Then `sent_minor` is 1000,
+`waiting_minor` 2000, `accepted_minor` 3000, and `refunded_minor` 3500.
 """
 
 from __future__ import annotations
@@ -33,7 +36,9 @@ PAYMENT_ID_PREFIX: Final = "pay_"
 TEST_SUFFIX: Final = "-test"
 """Ends the id of a provider account that uses a test key."""
 DISPUTE: Final = "dispute"
+"""The name of the problem that a dispute awaits the organizer's response."""
 LOST_DISPUTE: Final = "lost_dispute"
+"""The name of the problem that a lost dispute has left tickets unpaid."""
 PART_SEPARATOR: Final = "."
 """Separates the id of a combined refund from the number of a part.
 
@@ -90,7 +95,7 @@ class OnlineRefund(msgspec.Struct):
     detail: str = ""
     """Why the refund failed."""
     recorded: bool = True
-    """False if the decider refused the payment, so that its money is in no registration's account."""
+    """False if booking the payment was refused, so that its money is in no registration's account."""
     seen: bool = False
     """Whether the refund's failure has been resolved."""
     key: str = ""
@@ -222,6 +227,7 @@ class PaymentRecord(msgspec.Struct):
 
     @property
     def is_test(self) -> bool:
+        """Whether a real provider's test key was used. For the built-in simulation, see `in_test_mode`."""
         return self.account.endswith(TEST_SUFFIX)
 
     @property
@@ -240,7 +246,12 @@ class PaymentRecord(msgspec.Struct):
         return self.provider_id.startswith("cs_test_")
 
     def set_mode(self, *, is_test: bool | None) -> None:
-        """Store whether the payment was a test, unless its mode is already stored or `is_test` is None."""
+        """Complete an old record that does not say whether it was a test.
+
+        None means that this is still unknown.
+
+        The mode is stored as a suffix of `account`. An old test was booked as real money, and needs reversal.
+        """
         if is_test is not None and not self.account:
             self.account, self.needs_reversal = self.provider + (TEST_SUFFIX if is_test else ""), is_test
 
@@ -305,6 +316,7 @@ class PaymentRecord(msgspec.Struct):
         """The dispute's status. It is inferred for records of release 0.8.0 until their next poll."""
         if self.reported_status or not self.disputed:
             return self.reported_status
+        # The dispute has changed since it was opened and no money is withdrawn, so the money came back.
         is_reversed = not self.withdrawn_minor and self.dispute_changes > 1
         return DisputeStatus.WON if is_reversed else DisputeStatus.NEEDS_RESPONSE
 
@@ -367,18 +379,22 @@ class PaymentRecord(msgspec.Struct):
         if status.refunded_minor is not None:  # otherwise the key may not read the charge
             self._update_dispute(status)
         self.fee_minor = self.fee_minor if status.fee_minor is None else status.fee_minor
+        # A different total means that the provider's list of refunds has to be read.
         self.refunds_unread = self.refunds_unread or status.refunded_minor != self.accepted_minor
 
     def _update_dispute(self, payment: ProviderPayment) -> None:
         previous_status = self.reported_status
         status = payment.dispute_status
+        # Only older releases stored a dispute without its status.
         self.is_old_dispute |= self.disputed and previous_status is None
         self.disputed = payment.disputed
         if status is DisputeStatus.UNKNOWN:
             self.reported_status = previous_status or status
             return
+        # The provider reports no status, but the withdrawn money is back.
         if status is None and self.withdrawn_minor and not payment.withdrawn_minor:
             status = DisputeStatus.WON
+        # A dispute that needs a response again is shown again, even if the organizer had dismissed it.
         if previous_status and previous_status is not status and status is DisputeStatus.NEEDS_RESPONSE:
             self.dismissed = [name for name in self.dismissed if name != DISPUTE]
         self.reported_status = status or previous_status

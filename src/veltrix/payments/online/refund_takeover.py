@@ -55,8 +55,8 @@ _ID_CHARS: Final = 12
 """How many characters of our id for an imported refund are derived from the provider's id."""
 Draft = Record[PaymentRecord]
 """An unsaved copy of a payment record, which is modified in place."""
-Holdings = Mapping[str, PaymentShare]
-"""Each registration's share of the payment (its "holding"), by registration id."""
+Shares = Mapping[str, PaymentShare]
+"""Each registration's share of the payment, by registration id."""
 
 
 class RefundTakeover:
@@ -75,12 +75,12 @@ class RefundTakeover:
         self._unaccounted = unaccounted
 
     async def take_over(
-        self, draft: Draft, holdings: Holdings, provider_refunds: Sequence[ProviderRefund]
+        self, draft: Draft, shares: Shares, provider_refunds: Sequence[ProviderRefund]
     ) -> bool:
         """Run the next import step for the provider's refunds that are missing from the record.
 
         Returns False if nothing is missing. Otherwise the caller stores the record, and calls again with
-        reloaded holdings.
+        reloaded shares.
         """
         payment = draft.value
         unknown = list[ProviderRefund]()
@@ -94,12 +94,12 @@ class RefundTakeover:
             # A refund that the accounts still know is restored as under way. The next poll of the provider
             # records its actual state.
             sent = replace(remote, state=RefundState.ON_ITS_WAY)
-            if is_new and (holding := await self._find_reserving_holding(draft, holdings, remote.order)):
-                self._add(draft, remote.order, sent, holding)
-            elif parts := _missing_parts(payment, holdings, remote.order):
+            if is_new and (share := await self._find_reserving_share(draft, shares, remote.order)):
+                self._add(draft, remote.order, sent, share)
+            elif parts := _missing_parts(payment, shares, remote.order):
                 # Several of our refunds were sent to the provider as one.
-                for part, holding in parts:
-                    self._add(draft, part.id, replace(sent, amount_minor=part.amount_minor), holding)
+                for part, share in parts:
+                    self._add(draft, part.id, replace(sent, amount_minor=part.amount_minor), share)
             elif remote.state is not RefundState.FAILED:
                 unknown.append(remote)
         if len(payment.refunds) > initial_count or not unknown:
@@ -107,40 +107,40 @@ class RefundTakeover:
         # Our unsent refunds are withdrawn first, because the unknown ones may cover the same money.
         if requested := [refund for refund in payment.refunds if refund.state is RefundState.REQUESTED]:
             for refund in requested:
-                await self._withdraw(draft, holdings, refund)
+                await self._withdraw(draft, shares, refund)
         else:
-            self._allocate(draft, holdings, unknown)
+            self._allocate(draft, shares, unknown)
         return True
 
-    async def book(self, draft: Draft, holdings: Holdings) -> bool:
+    async def book(self, draft: Draft, shares: Shares) -> bool:
         """Record the unbooked refunds in their registrations. Returns False while a command is pending."""
         for refund in draft.value.refunds:
             if refund.is_unbooked:
-                if not await self._book(draft, refund, holdings[refund.registration]):
+                if not await self._book(draft, refund, shares[refund.registration]):
                     return False
                 refund.is_unbooked = False
                 _log.warning("refund_taken_over", payment=draft.id, refund=refund.id)
         return True
 
-    async def has_unrecorded_failure(self, draft: Draft, holdings: Holdings) -> bool:
+    async def has_unrecorded_failure(self, draft: Draft, shares: Shares) -> bool:
         """Whether the log shows that a refund failed although the record still lists it as accepted.
 
         Under release 0.7.0's rules, the money is then simply owed again, and would be sent a second time.
         """
         for refund in draft.value.refunds:
             if refund.state in ACCEPTED_REFUND_STATES:
-                event = holdings[refund.registration].event
+                event = shares[refund.registration].event
                 name = f"{refund.id}/{RefundStatus.FAILED}"
                 if await self._queries.decision(payment_command_id(event, draft.id, name)) is not None:
                     return True
         return False
 
-    async def _find_reserving_holding(
-        self, draft: Draft, holdings: Holdings, refund_id: str
+    async def _find_reserving_share(
+        self, draft: Draft, shares: Shares, refund_id: str
     ) -> PaymentShare | None:
-        """Return the holding in which the log has reserved money for this refund id, if any."""
+        """Return the share of the registration that has reserved money for this refund id, if any."""
         # Search each event once. A dashboard refund has an empty id, so nothing is searched for it.
-        for event in {holding.event.id: holding.event for holding in holdings.values() if refund_id}.values():
+        for event in {share.event.id: share.event for share in shares.values() if refund_id}.values():
             result = await self._queries.decision(payment_command_id(event, draft.id, refund_id))
             if result is None:
                 continue
@@ -149,10 +149,10 @@ class RefundTakeover:
                 continue
             cancelled = payment_command_id(event, draft.id, f"{refund_id}/{RefundStatus.CANCELLED}")
             if decision.outcome is Outcome.ACCEPTED and await self._queries.decision(cancelled) is None:
-                return holdings.get(registration.id)
+                return shares.get(registration.id)
         return None
 
-    async def _withdraw(self, draft: Draft, holdings: Holdings, refund: OnlineRefund) -> None:
+    async def _withdraw(self, draft: Draft, shares: Shares, refund: OnlineRefund) -> None:
         """Cancel a refund that was requested before another refund at the provider was known.
 
         Money that is still owed is requested again later. The organizer is told if the refund was theirs.
@@ -162,8 +162,8 @@ class RefundTakeover:
         no_op = QuestionPayment(refund.registration, question="", answered=True)
         if await self._submit(draft, no_op, f"{refund.id}/withdrawn") is None:
             return
-        if holding := await self._find_reserving_holding(draft, holdings, refund.id):
-            cancel = end_command(draft, refund, holding.registration, RefundStatus.CANCELLED)
+        if share := await self._find_reserving_share(draft, shares, refund.id):
+            cancel = end_command(draft, refund, share.registration, RefundStatus.CANCELLED)
             if (decided := await self._submit(draft, cancel, f"{refund.id}/{cancel.status}")) is None:
                 return
             draft.value.note_decision(decided)
@@ -175,54 +175,55 @@ class RefundTakeover:
             refund.is_unannounced = is_by_organizer
             refund.detail = "the provider had already made another refund of this payment"
 
-    def _allocate(self, draft: Draft, holdings: Holdings, unknown: Sequence[ProviderRefund]) -> None:
+    def _allocate(self, draft: Draft, shares: Shares, unknown: Sequence[ProviderRefund]) -> None:
         """Divide each refund among the registrations that have the payment's money."""
         # Refunds that the registrations have and the record lacks count as manually recorded.
-        manual_minor = _sent_minor(draft.id, holdings) - draft.value.refunded_minor
+        manual_minor = _sent_minor(draft.id, shares) - draft.value.refunded_minor
         available = _available_amounts(
-            holdings, min(remote.at_ms for remote in unknown) or self._clock.now_ms()
+            shares, min(remote.at_ms for remote in unknown) or self._clock.now_ms()
         )
-        main_holding = holdings[draft.value.registration]
+        main_share = shares[draft.value.registration]
         for remote in unknown:
             refund_id = f"{draft.id}-x{derived_id(remote.id)[-_ID_CHARS:]}"
-            if self._add_sending(draft, refund_id, remote, holdings):
+            if self._add_sending(draft, refund_id, remote, shares):
                 manual_minor -= remote.amount_minor
                 continue
             if remote.amount_minor <= manual_minor:  # the organizer has recorded it
                 manual_minor -= remote.amount_minor
-                self._add(draft, refund_id, remote, main_holding).recorded = False
+                self._add(draft, refund_id, remote, main_share).recorded = False
                 continue
-            shares = Counter[str]()
-            for (holding_id, rank), share_minor in list(
+            # The refund is new to the registrations. Split it among them, for `book` to record.
+            parts = Counter[str]()
+            for (registration_id, rank), part_minor in list(
                 take_in_order(remote.amount_minor, available.items())
             ):
-                available[holding_id, rank] -= share_minor
-                shares[holding_id] += share_minor
-            for number, (registration_id, share_minor) in enumerate(shares.items(), 1):
-                share = replace(remote, amount_minor=share_minor)
-                self._add(draft, f"{refund_id}-{number}", share, holdings[registration_id]).is_unbooked = True
-            if excess_minor := remote.amount_minor - shares.total():
-                excess = self._add(draft, refund_id, replace(remote, amount_minor=excess_minor), main_holding)
+                available[registration_id, rank] -= part_minor
+                parts[registration_id] += part_minor
+            for number, (registration_id, part_minor) in enumerate(parts.items(), 1):
+                part = replace(remote, amount_minor=part_minor)
+                self._add(draft, f"{refund_id}-{number}", part, shares[registration_id]).is_unbooked = True
+            # No registration has the rest of the money, so `book` only reports it to the organizer.
+            if excess_minor := remote.amount_minor - parts.total():
+                excess = self._add(draft, refund_id, replace(remote, amount_minor=excess_minor), main_share)
                 excess.recorded, excess.is_unbooked = False, True
 
-    def _add_sending(self, draft: Draft, refund_id: str, remote: ProviderRefund, holdings: Holdings) -> bool:
-        """Restore the shares of a refund that the registrations list as being sent, and return whether any
+    def _add_sending(self, draft: Draft, refund_id: str, remote: ProviderRefund, shares: Shares) -> bool:
+        """Restore the parts of a refund that the registrations list as being sent, and return whether any
         exist.
 
         This happens if the record is older than the log and the refund waited for balance. The next poll
-        records the shares' state.
+        records the parts' state.
         """
         initial_count = len(draft.value.refunds)
-        for holding in holdings.values():
-            for booked in holding.refunds.values():
+        for share in shares.values():
+            for booked in share.refunds.values():
                 if booked.id.startswith(f"{refund_id}-") and booked.status is RefundStatus.SENDING:
-                    self._add(draft, booked.id, replace(remote, amount_minor=booked.amount_minor), holding)
+                    self._add(draft, booked.id, replace(remote, amount_minor=booked.amount_minor), share)
         return len(draft.value.refunds) > initial_count
 
-    def _add(
-        self, draft: Draft, refund_id: str, remote: ProviderRefund, holding: PaymentShare
-    ) -> OnlineRefund:
-        registration = holding.registration
+    def _add(self, draft: Draft, refund_id: str, remote: ProviderRefund, share: PaymentShare) -> OnlineRefund:
+        """Add the provider's refund to the payment record, as a refund of this share's registration."""
+        registration = share.registration
         at_ms = remote.at_ms or self._clock.now_ms()
         refund = OnlineRefund(
             refund_id,
@@ -238,8 +239,14 @@ class RefundTakeover:
         draft.value.note_version(registration.id, registration.version)
         return refund
 
-    async def _book(self, draft: Draft, refund: OnlineRefund, holding: PaymentShare) -> bool:
-        event, registration = holding.event, holding.registration
+    async def _book(self, draft: Draft, refund: OnlineRefund, share: PaymentShare) -> bool:
+        """Record a refund in its registration, first as begun and then as sent.
+
+        False while that is pending.
+
+        `refund.recorded` is false if the registration does not have the money, or refuses the command.
+        """
+        event, registration = share.event, share.registration
         if refund.recorded:
             # `announced` suppresses the mail to the buyer.
             begin = replace(begin_command(draft, refund, registration), owed_only=False, announced=True)
@@ -257,45 +264,47 @@ class RefundTakeover:
             if (decided := await self._submit(draft, end, f"{refund.id}/{end.status}")) is None:
                 return False
             registration = draft.value.note_decision(decided) or registration
+        # The organizer must decide about money that no registration had, or a refunded but valid ticket.
         if not refund.recorded or has_refunded_ticket(event, registration):
             await self._report(draft, refund, event.id)
         return True
 
     async def _report(self, draft: Draft, refund: OnlineRefund, event: str) -> None:
         """List the refund as unaccounted, for the organizer to settle."""
-        value = draft.value
+        payment = draft.value
         now_ms = self._clock.now_ms()
         kind = UnaccountedKind.REFUNDED_TICKET if refund.recorded else UnaccountedKind.EXCESS_REFUND
-        amount = refund.amount_minor, value.currency
-        item = Unaccounted(
-            kind, draft.id, value.provider, refund.provider_id, *amount, refund.at_ms, refund.registration
+        amount = refund.amount_minor, payment.currency
+        unaccounted = Unaccounted(
+            kind, draft.id, payment.provider, refund.provider_id, *amount, refund.at_ms, refund.registration
         )
-        item.account = value.account
+        unaccounted.account = payment.account
         if not refund.recorded:
-            item.book("refund", -refund.amount_minor, now_ms)
-        await self._unaccounted.add(draft.document.organizer, refund.id, item, now_ms, event)
+            unaccounted.book("refund", -refund.amount_minor, now_ms)
+        await self._unaccounted.add(draft.document.organizer, refund.id, unaccounted, now_ms, event)
 
 
-def resume_from_accounts(draft: Draft, holdings: Holdings) -> None:
+def resume_from_accounts(draft: Draft, shares: Shares) -> None:
     """Restore our own pending or failed refunds that the registrations list but the record lacks.
 
     This happens if the record is older than the log. The provider may never have received these refunds.
     """
     known_ids = {refund.id for refund in draft.value.refunds}
-    for registration_id, holding in holdings.items():
-        for refund in holding.refunds.values():
-            payment, _, number = refund.id.partition("-")
-            is_ours = payment == draft.id and number[:1].isdigit()
+    for registration_id, share in shares.items():
+        for refund in share.refunds.values():
+            # Our refunds have ids like "<payment id>-1-…", and imported ones "<payment id>-x…".
+            payment_id, _, number = refund.id.partition("-")
+            is_ours = payment_id == draft.id and number[:1].isdigit()
             if is_ours and refund.status in _STATE_BY_UNSENT_STATUS and refund.id not in known_ids:
                 reason = RefundReason.GIVEN_BACK
                 state = _STATE_BY_UNSENT_STATUS[refund.status]
                 draft.value.refunds.append(
                     OnlineRefund(refund.id, refund.amount_minor, reason, refund.at_ms, registration_id, state)
                 )
-                draft.value.note_version(registration_id, holding.registration.version)
+                draft.value.note_version(registration_id, share.registration.version)
 
 
-def _available_amounts(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
+def _available_amounts(shares: Shares, at_ms: int) -> dict[tuple[str, int], int]:
     """Return the available amounts by (registration id, rank), in the order in which they are used.
 
     The ranks are: owed or undecided money, what a cancellation at `at_ms` would refund, and the rest.
@@ -303,43 +312,43 @@ def _available_amounts(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], 
     first date's refund would then still be owed, and be sent again.
     """
     available = {}
-    for registration_id, holding in holdings.items():
-        event, registration, line = holding.event, holding.registration, holding.line
-        free_minor = refundable_minor = line.owed_minor + line.undecided_minor
-        if not holding.is_inactive:
+    for registration_id, share in shares.items():
+        event, registration, line = share.event, share.registration, share.line
+        unused_minor = refundable_minor = line.owed_minor + line.undecided_minor
+        if not share.is_inactive:
             cancelled = if_cancelled(
                 event, registration, {ticket.number for ticket in registration.active_tickets()}, at_ms
             )
             refundable_minor = max(
-                free_minor, payment_share_of(event, cancelled, line.payment.id).line.owed_minor
+                unused_minor, payment_share_of(event, cancelled, line.payment.id).line.owed_minor
             )
-        available[registration_id, 0] = free_minor
-        available[registration_id, 1] = refundable_minor - free_minor
-        available[registration_id, 2] = holding.unsent_minor - refundable_minor
+        available[registration_id, 0] = unused_minor
+        available[registration_id, 1] = refundable_minor - unused_minor
+        available[registration_id, 2] = share.unsent_minor - refundable_minor
     return dict(sorted(available.items(), key=lambda item: item[0][1]))
 
 
 def _missing_parts(
-    value: PaymentRecord, holdings: Holdings, order_id: str
+    payment: PaymentRecord, shares: Shares, order_id: str
 ) -> list[tuple[Refund, PaymentShare]]:
     """Return the parts of a combined refund that the registrations list as sent but the record lacks."""
-    known_ids = {refund.id for refund in value.refunds}
+    known_ids = {refund.id for refund in payment.refunds}
     return [
-        (part, holding)
-        for holding in holdings.values()
-        for part in holding.refunds.values()
+        (part, share)
+        for share in shares.values()
+        for part in share.refunds.values()
         if part.id.startswith(order_id + PART_SEPARATOR)
         and part.status is RefundStatus.SENT
         and part.id not in known_ids
     ]
 
 
-def _sent_minor(payment_id: str, holdings: Holdings) -> int:
+def _sent_minor(payment_id: str, shares: Shares) -> int:
     """Return the payment's sent and pending refunds in the registrations, excluding bank transfers."""
     return sum(
         part.amount_minor
-        for holding in holdings.values()
-        for refund in holding.refunds.values()
+        for share in shares.values()
+        for refund in share.refunds.values()
         if refund.status is not RefundStatus.FAILED and refund.source is not MoneySource.TRANSFER
         for part in refund.parts
         if part.payment == payment_id

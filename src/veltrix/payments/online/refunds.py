@@ -1,17 +1,18 @@
 """Sends refunds of online payments to the original payment method.
 
-One payment may cover several registrations, such as three dates of a course. Each registration's
-`PaymentShare` shows how much is owed back. Refunds that are owed at the same time are combined into one
-request (a "refund order") to the provider.
+Suppose one payment of 30 EUR covers three registrations, and the buyer cancels two. The `PaymentShare` of
+each of these two then shows 10 EUR as owed. The background worker calls `advance`, which takes four steps
+that may each be repeated after a crash:
 
-A refund takes four steps, each of which may be repeated after a crash: store it in the payment's record,
-reserve its amount (`BeginRefund`), request it from the provider, and record the result (`EndRefund`). A
-failed refund is owed again, and the organizer must resolve it.
+1. Add two refunds to the payment's record, as parts of one request (a refund order) of 20 EUR.
+2. Reserve each amount in its registration (`BeginRefund`), so that it cannot be used twice.
+3. Send the order to the provider.
+4. Record the result in each registration (`EndRefund`). A failed refund is left to the organizer.
 
-If the organizer's balance at the provider is too low, the refund stays pending until the provider pays it
-out. If the payment is charged back meanwhile, the refund is cancelled where the provider allows that.
+Before step 2, `_sync` imports the provider's existing refunds, which may already cover the same money.
 
-Before a new refund begins, the provider's existing refunds are imported (`refund_takeover.py`).
+If the organizer's balance at the provider is too low, a refund stays pending until the provider pays it out.
+If the payment is charged back meanwhile, the refund is cancelled where the provider allows that.
 """
 
 from __future__ import annotations
@@ -232,11 +233,12 @@ class OnlineRefundProcessor:
         except Rejected as error:
             if not _unsent_refunds(payment):
                 raise
+            # The provider refuses even to list refunds, so record the unsent ones as failed.
             refusal = ProviderRefund("", RefundState.FAILED, str(error))
             for parts in _unsent_refunds_by_order(payment).values():
                 await self._send(draft, parts, shares, account, refusal)
             return _RETRY_DELAY_MS if _unsent_refunds(payment) else 0
-        if may_cancel and payment.is_overdrawn:
+        if may_cancel and payment.is_overdrawn:  # refunds plus the chargeback exceed the payment
             provider_refunds = [
                 await self._cancel_if_waiting(draft, account, remote) for remote in provider_refunds
             ]
@@ -277,6 +279,7 @@ class OnlineRefundProcessor:
             remote = by_id.get(refund.provider_id) if refund.state in ACCEPTED_REFUND_STATES else None
             if remote and not await self._record_result(draft, refund, shares[refund.registration], remote):
                 return False
+        # The provider may have a refund that we consider unsent, if its response was lost.
         for order_id, parts in _unsent_refunds_by_order(draft.value).items():
             if ordered := by_order.get((order_id, draft.value.ordered_minor(order_id))):
                 await self._send(draft, parts, shares, account, ordered)
@@ -300,7 +303,7 @@ class OnlineRefundProcessor:
             registration = failure.holding.registration
             refund.registration = registration.id
             draft.value.note_version(registration.id, registration.version)
-            if failure.is_legacy:
+            if failure.is_legacy:  # old releases did not record failures in the registration
                 if await self._failures.legacy.record_failure(
                     draft, refund, failure.holding, failure.owed_minor
                 ):
@@ -371,6 +374,7 @@ class OnlineRefundProcessor:
     async def _reserve_amount(
         self, draft: Record[PaymentRecord], refund: OnlineRefund, share: PaymentShare
     ) -> PaymentShare | None:
+        """Reserve a refund unless it exceeds the payment. Returns the share, or None if pending or failed."""
         payment = draft.value
         earlier = payment.refunds[: payment.refunds.index(refund)]
         sent_minor = sum(other.amount_minor for other in earlier if other.state is not RefundState.FAILED)
@@ -386,6 +390,7 @@ class OnlineRefundProcessor:
         payment = draft.value
         order_id = parts[0].order_id
         attempt = parts[0].attempt
+        # The provider postponed this refund, and a chargeback has returned the money meanwhile.
         if parts[0].not_before_ms and payment.is_overdrawn:
             return ProviderRefund("", RefundState.FAILED, _CHARGED_BACK)
         if parts[0].not_before_ms > self._clock.now_ms():
@@ -430,6 +435,7 @@ class OnlineRefundProcessor:
             return None
         if decided.decision.outcome is not Outcome.ACCEPTED:  # the money has moved meanwhile
             refund.state, refund.detail = RefundState.FAILED, decided.decision.detail
+            # Only a refund that the organizer asked for is reported as a problem.
             refund.nothing_owed, refund.seen = is_by_organizer, not is_by_organizer
             refund.is_unannounced = is_by_organizer
             return None
@@ -449,14 +455,16 @@ class OnlineRefundProcessor:
         has_failed = result.state is RefundState.FAILED
         is_paid_out = result.state in ACCEPTED_REFUND_STATES and not result.awaits_balance
         is_sending = share.has_refund(refund.id, RefundStatus.SENDING)
-        is_sent = is_paid_out and is_sending
+        is_newly_sent = is_paid_out and is_sending
         is_charged_back = has_failed and is_sending and draft.value.is_overdrawn
-        if is_sent or (has_failed and refund.recorded):
-            status = RefundStatus.SENT if is_sent else RefundStatus.FAILED
+        if is_newly_sent or (has_failed and refund.recorded):
+            status = RefundStatus.SENT if is_newly_sent else RefundStatus.FAILED
             command = replace(
                 end_command(draft, refund, share.registration, status),
                 announced=is_charged_back
-                or (is_sent and _is_announced(draft.value, refund) and not share.line.by_previous_holder),
+                or (
+                    is_newly_sent and _is_announced(draft.value, refund) and not share.line.by_previous_holder
+                ),
             )
             decided = await self._submit(draft, command, f"{refund.id}/{status}")
             if decided is None:
@@ -505,6 +513,7 @@ def _combine(parts: Sequence[OnlineRefund]) -> None:
 
 
 def _are_outdated(shares: Mapping[str, PaymentShare], payment: PaymentRecord) -> bool:
+    """Whether a share was read before the latest change to its registration that the payment knows of."""
     return any(
         registration_id not in shares or shares[registration_id].registration.version < version
         for registration_id, version in payment.versions.items()
@@ -523,8 +532,10 @@ def _is_announced(payment: PaymentRecord, refund: OnlineRefund) -> bool:
 
 
 def _reason_for(registration: Registration) -> RefundReason:
+    """Infer why money is owed: it came after the hold expired, tickets were cancelled, or it was too much."""
     if registration.status is RegistrationStatus.EXPIRED:
         return RefundReason.TOO_LATE
+    # A cancelled ticket has a fee (`kept_minor`, even if 0), or a refund promised until the fee is decided.
     is_cancelled = any(
         ticket.kept_minor is not UNSET or ticket.promised_minor for ticket in registration.seats
     )

@@ -1,9 +1,11 @@
-"""After a restore, compares the provider's payments with the stored ones and imports ("takes over") those
-that are missing.
+"""Recovers ("takes over") the online payments that were lost when a database backup was restored.
 
-The comparison is stored as scheduled work, so it resumes after an outage, and it changes nothing at the
-provider. A lost payment's signed return URL identifies its registration. If that is gone or expects another
-amount, the payment is left to the organizer (`unaccounted_work.py`).
+Suppose the backup is from 10:00 and Ada paid at 10:05. The provider has her money, but we have no record of
+it. A comparison pages through the provider's payments and finds hers. Its return URL, to which her browser
+was sent after paying, has a signed link to her registration. If that registration awaits this amount, the
+payment is recorded again. Otherwise it is listed as unaccounted, for the organizer to settle.
+
+A comparison is stored as scheduled work, so it resumes after an outage. It changes nothing at the provider.
 """
 
 from __future__ import annotations
@@ -104,12 +106,12 @@ class PaymentTakeover:
         comparisons = self._store.comparisons
         # Cover the period in which payments are still tracked, up to a minute after the restore.
         since_ms = now_ms - limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS
-        value = Comparison(since_ms, until_ms=now_ms + limits.COMPARED_LATER_MS)
+        comparison = Comparison(since_ms, until_ms=now_ms + limits.COMPARED_LATER_MS)
         # Account records are always due, so this query lists the accounts of all organizers.
         for account in await self._payments.accounts.records.due(now_ms, limits.ORGANIZERS_CHECKED_MAX):
             organizer = account.document.organizer
             for account_id in sorted(account.value.by_id.keys() - {TEST_MODE_PROVIDER}):
-                await comparisons.update(organizer, account_id, lambda _: value, now_ms, due_ms=now_ms)
+                await comparisons.update(organizer, account_id, lambda _: comparison, now_ms, due_ms=now_ms)
 
     async def compare_page(self, record: Record[Comparison]) -> Record[Comparison] | None:
         """Compare the next page of payments.
@@ -177,11 +179,13 @@ class PaymentTakeover:
         await self._store.comparisons.remove(record.document.organizer, record.id)
         return None
 
-    async def _compare(self, organizer: str, account: StoredProviderAccount, value: Comparison) -> str:
+    async def _compare(self, organizer: str, account: StoredProviderAccount, comparison: Comparison) -> str:
         """Import what is missing from one page of payments, and return the next cursor ("" at the end)."""
         provider = self._payments.accounts.providers[account.provider]
         await self._payments.wait_for_throttle(organizer)
-        page = await provider.payments(account.credentials, value.since_ms, value.until_ms, value.after)
+        page = await provider.payments(
+            account.credentials, comparison.since_ms, comparison.until_ms, comparison.after
+        )
         for provider_payment in page.items:
             if not provider_payment.payment.startswith(PAYMENT_ID_PREFIX):
                 continue  # another shop uses the same provider account
@@ -189,7 +193,7 @@ class PaymentTakeover:
                 record := await find_payment_record(self._payments.records, organizer, provider_payment)
             ) is None:
                 await self._import_unknown_payment(
-                    organizer, account, provider_payment, is_late=value.is_complete
+                    organizer, account, provider_payment, is_late=comparison.is_complete
                 )
             elif await self._differs(record, provider_payment):
                 await self._take_over(record)
@@ -197,19 +201,19 @@ class PaymentTakeover:
         return page.after
 
     async def _differs(self, record: Record[PaymentRecord], provider_payment: KnownPayment) -> bool:
-        """Whether the record may be behind the provider, or behind the refunds and owed money in the log."""
-        value = record.value
+        """Whether the record may be behind the provider, or a registration has a refund owed or under way."""
+        payment = record.value
         if (
-            value.stage is not Stage.PAID
+            payment.stage is not Stage.PAID
             or provider_payment.disputed
-            or value.disputed
-            or value.refunds_unread
+            or payment.disputed
+            or payment.refunds_unread
         ):
             return True
-        if provider_payment.refunded_minor != value.accepted_minor:
+        if provider_payment.refunded_minor != payment.accepted_minor:
             return True
-        holdings = await self._payments.holdings_of(record)
-        return any(holding.line.owed_minor or holding.line.sending_minor for holding in holdings.values())
+        shares = await self._payments.holdings_of(record)
+        return any(share.line.owed_minor or share.line.sending_minor for share in shares.values())
 
     async def _take_over(self, record: Record[PaymentRecord]) -> None:
         updated = (await self._payments.take_over(record)).value
@@ -242,7 +246,7 @@ class PaymentTakeover:
                 return
         now_ms = self._clock.now_ms()
         amount = (provider_payment.paid_minor, provider_payment.currency)
-        item = Unaccounted(
+        unaccounted = Unaccounted(
             UnaccountedKind.UNKNOWN_PAYMENT,
             provider_payment.payment,
             account.provider,
@@ -250,30 +254,35 @@ class PaymentTakeover:
             *amount,
             provider_payment.at_ms,
         )
-        item.listed, item.registration = provider_payment, "" if registration is None else registration.id
-        item.reference, item.account = provider_payment.reference, account.id
-        item.book("payment", provider_payment.paid_minor, now_ms)
-        item.book("refund", -(provider_payment.refunded_minor or 0), now_ms)
-        if not item.left_minor:
-            item.state = UnaccountedState.REFUNDED
+        unaccounted.listed, unaccounted.registration = (
+            provider_payment,
+            "" if registration is None else registration.id,
+        )
+        unaccounted.reference, unaccounted.account = provider_payment.reference, account.id
+        unaccounted.book("payment", provider_payment.paid_minor, now_ms)
+        unaccounted.book("refund", -(provider_payment.refunded_minor or 0), now_ms)
+        if not unaccounted.left_minor:
+            unaccounted.state = UnaccountedState.REFUNDED
         _log.warning("payment_unaccounted", payment=provider_payment.payment)
         event = "" if registration is None else registration.event
-        if is_late and item.state is UnaccountedState.OPEN:
+        if is_late and unaccounted.state is UnaccountedState.OPEN:
             # Pause sales, because the payer's seats may otherwise be sold again. Do it before storing the
             # item, since a retry skips stored items.
             await self._pauses.pause_for(organizer, provider_payment, event)
         needs_poll = provider_payment.refunded_minor is None or provider_payment.disputed
-        await self._store.add(organizer, provider_payment.id, item, now_ms, event, is_due=needs_poll)
+        await self._store.add(organizer, provider_payment.id, unaccounted, now_ms, event, is_due=needs_poll)
 
     async def _occurrences(self, registration: Registration) -> list[BookedOccurrence]:
-        """Return the occurrences of the registration's booking, its own first."""
+        """Return the registration and those booked with it for other dates, each with its event; its own
+        first.
+        """
         occurrences = await self._payments.purchases.bookings.occurrences_of(registration)
         return sorted(occurrences, key=lambda occurrence: occurrence.registration.id != registration.id)
 
     async def _is_expected(
         self, provider_payment: KnownPayment, origin: CheckoutOrigin, occurrences: Sequence[BookedOccurrence]
     ) -> bool:
-        """Whether the log knows the payment, or its registration awaits exactly this amount."""
+        """Whether a registration already knows the payment, or awaits exactly this amount from this payer."""
         if _logged_shares(provider_payment.payment, occurrences):
             return True
         registration = occurrences[0].registration
@@ -284,6 +293,7 @@ class PaymentTakeover:
             return False
         amounts_due = [_due_minor(occurrence) for occurrence in occurrences]
         transferred_minor = sum((await self._payments.purchases.transferred_due(registration)).values())
+        # A checkout covers this occurrence, the whole booking, or also the tickets the buyer transferred.
         expected_amounts = amounts_due[0], sum(amounts_due), sum(amounts_due) + transferred_minor
         return (
             provider_payment.currency == registration.seats[0].currency
@@ -301,6 +311,7 @@ class PaymentTakeover:
         """Store the payment as an open checkout. It keeps its id, unless another checkout uses that."""
         registration, records = occurrences[0].registration, self._payments.records
         record_id, existing = provider_payment.payment, await records.get(organizer, provider_payment.payment)
+        # Ids derive from the registration's version, so a checkout begun since the restore may have this id.
         is_recorded = any(_arrived_minor(record_id, occurrence) for occurrence in occurrences)
         if existing is not None and (
             existing.value.registration != registration.id
@@ -367,6 +378,7 @@ def _origin(signer: Signer, return_url: str) -> CheckoutOrigin | None:
 
 
 def _arrived_minor(payment_id: str, occurrence: BookedOccurrence) -> int | None:
+    """Return how much of this payment the registration has received, or None if it has no trace of it."""
     arrivals = [paid.arrived_minor for paid in occurrence.statement.arrivals if paid.id == payment_id]
     return sum(arrivals) if arrivals else None
 
@@ -397,5 +409,5 @@ def _due_minor(occurrence: BookedOccurrence) -> int:
     return statement.due_minor
 
 
-def _refund_ids(value: PaymentRecord) -> set[str]:
-    return {refund.provider_id for refund in value.refunds if refund.provider_id}
+def _refund_ids(payment: PaymentRecord) -> set[str]:
+    return {refund.provider_id for refund in payment.refunds if refund.provider_id}

@@ -1,7 +1,9 @@
-"""The simulated payment provider of test mode: Veltrix serves the checkout page itself, and no money
-moves.
+"""The simulated payment provider of test mode. This is product code, not a test.
 
 Organizers use it to try payments, declined cards and refunds before they have an account at a real provider.
+`open` returns the URL of a checkout page that Veltrix serves itself, and paying on that page calls `end`. No
+money moves and there are no fees. A real provider has its own ids for a checkout and for the money paid (the
+`reference`); here both are our payment id.
 """
 
 from __future__ import annotations
@@ -62,17 +64,20 @@ class BuiltInTestProvider(WithoutBalance):
     async def open(self, account: ProviderAccount, opening: CheckoutRequest) -> ProviderPayment:
         """Open a payment with our id."""
         now_ms = self._clock.now_ms()
-        value = BuiltInTestPayment(opening.amount_minor, opening.currency, opening.title, opening.success_url)
+        simulated = BuiltInTestPayment(
+            opening.amount_minor, opening.currency, opening.title, opening.success_url
+        )
         expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * limits.DAY_MS
         # In test mode, `secret` is the organizer's id. `about` indexes the payment under it.
         await self._records.add(
             self._records.new(
-                _NO_ORGANIZER, opening.id, value, now_ms, about=account.secret, expires_ms=expires_ms
+                _NO_ORGANIZER, opening.id, simulated, now_ms, about=account.secret, expires_ms=expires_ms
             )
         )
         return self._to_provider_payment(await self.get_record(opening.id))
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
+        """Return the current state of the payment with this id."""
         return self._to_provider_payment(await self.get_record(payment))
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
@@ -80,16 +85,16 @@ class BuiltInTestProvider(WithoutBalance):
         return self._to_provider_payment(await self.end(payment, ProviderPaymentState.CLOSED))
 
     async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
-        """Record a refund, which succeeds immediately."""
+        """Record a refund, which succeeds immediately. Repeating the same `order.id` refunds only once."""
         while True:
             record = await self.get_record(order.reference)
-            value = deepcopy(record.value)
-            value.refunds.setdefault(order.id, order.amount_minor)
-            if sum(value.refunds.values()) > value.amount_minor:
+            simulated = deepcopy(record.value)
+            simulated.refunds.setdefault(order.id, order.amount_minor)
+            if sum(simulated.refunds.values()) > simulated.amount_minor:
                 raise Rejected("more would go back than was paid")
-            if await self._records.change(record, value) is not None:
+            if await self._records.change(record, simulated) is not None:
                 return ProviderRefund(
-                    order.id, RefundState.DONE, amount_minor=value.refunds[order.id], order=order.id
+                    order.id, RefundState.DONE, amount_minor=simulated.refunds[order.id], order=order.id
                 )
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
@@ -165,10 +170,10 @@ class BuiltInTestProvider(WithoutBalance):
 
     async def _all_movements(self, account: ProviderAccount) -> AsyncIterator[Movement]:
         async for record in self._paid_records(account):
-            value = record.value
+            simulated = record.value
             common_fields = (record.value.currency, record.document.created_ms, record.id)
-            yield Movement(record.id, MovementKind.PAYMENT, value.amount_minor, 0, *common_fields)
-            for refund_id, amount_minor in value.refunds.items():
+            yield Movement(record.id, MovementKind.PAYMENT, simulated.amount_minor, 0, *common_fields)
+            for refund_id, amount_minor in simulated.refunds.items():
                 yield Movement(refund_id, MovementKind.REFUND, -amount_minor, 0, *common_fields)
 
     async def _paid_records(self, account: ProviderAccount) -> AsyncIterator[Record[BuiltInTestPayment]]:
@@ -199,22 +204,22 @@ class BuiltInTestProvider(WithoutBalance):
             record = await self.get_record(payment)
             if record.value.state is not ProviderPaymentState.OPEN:
                 return record
-            value = deepcopy(record.value)
-            value.state = state
-            changed = await self._records.change(record, value)
+            simulated = deepcopy(record.value)
+            simulated.state = state
+            changed = await self._records.change(record, simulated)
             if changed is not None:
                 return changed
 
     def _to_provider_payment(self, record: Record[BuiltInTestPayment]) -> ProviderPayment:
-        value = record.value
-        paid = value.state is ProviderPaymentState.PAID
+        simulated = record.value
+        is_paid = simulated.state is ProviderPaymentState.PAID
         url = f"{self._base_url}/practice-payments/{record.id}"
         return ProviderPayment(
             record.id,
-            value.state,
-            url if value.state is ProviderPaymentState.OPEN else "",
+            simulated.state,
+            url if simulated.state is ProviderPaymentState.OPEN else "",
             record.id,
-            paid_minor=value.amount_minor if paid else 0,
-            fee_minor=0 if paid else None,
-            refunded_minor=sum(value.refunds.values()),
+            paid_minor=simulated.amount_minor if is_paid else 0,
+            fee_minor=0 if is_paid else None,
+            refunded_minor=sum(simulated.refunds.values()),
         )

@@ -1,8 +1,12 @@
-"""Throttles requests to a payment provider, which limits the requests per second of each account.
+"""Keeps requests to a payment provider within its rate limit, and estimates how long buyers wait to pay.
 
-All processes share that limit without knowing their number. Each lowers its rate by a factor when the
-provider reports too many requests, and otherwise raises it slightly every second (AIMD), which converges to
-equal shares.
+When 1,000 buyers press "Pay" at once, their checkouts (the provider's payment pages) cannot all be created
+immediately. Each request waits in `acquire`. The queue of payments here only serves to estimate the waits;
+background workers create the checkouts.
+
+All processes share an account's limit without knowing their number. Each cuts its rate to 75% when the
+provider reports too many requests, and regains 1% of the limit per second (AIMD). This converges to equal
+shares.
 """
 
 from __future__ import annotations
@@ -38,7 +42,9 @@ class Endpoint(Enum):
     """The kinds of requests that have a limit of their own."""
 
     CHECKOUT = auto()
+    """Creating a checkout."""
     STATUS = auto()
+    """Asking whether a checkout was paid."""
     OTHER = auto()
 
 
@@ -55,7 +61,10 @@ class _Window:
         self.lock = asyncio.Lock()
 
     async def take(self, limit: float) -> None:
-        """Wait until another request may be sent. The caller holds `lock`."""
+        """Wait until another request may be sent. The caller holds `lock`.
+
+        A `limit` of 25 per second allows 25 requests in a little over a second, and 5 in any fifth of that.
+        """
         per_period = ceil(limit)
         # Allow `per_period` requests per period, using only the fraction `PROVIDER_RATE_USED` of the limit.
         period_s = per_period / limit / limits.PROVIDER_RATE_USED
@@ -64,6 +73,7 @@ class _Window:
             (ceil(per_period / _BURSTS_PER_S), period_s / _BURSTS_PER_S),
         ):
             if len(self._sent_s) >= requests:
+                # At most N requests per span: wait until the Nth most recent one is a whole span old.
                 wait_s = self._sent_s[-requests] + span_s - self._clock.monotonic_s()
                 if wait_s > 0:
                     await asyncio.sleep(wait_s)
@@ -72,6 +82,7 @@ class _Window:
 
 class _QueueEntry(NamedTuple):
     number: int
+    """A serial number, in the order of joining."""
     joined_ms: int
 
 
@@ -124,6 +135,7 @@ class ProviderThrottle:
             self._dequeue_times_s = deque([self._clock.monotonic_s()], maxlen=_SAMPLES_MAX)
         if payment not in self._queue:
             self._queue[payment] = _QueueEntry(next(self._numbers), self._clock.now_ms())
+        # Serial numbers give the position without scanning the queue.
         payments_behind = next(reversed(self._queue.values())).number - self._queue[payment].number
         return self._estimate_wait_s(max(0, len(self._queue) - 1 - payments_behind))
 

@@ -67,7 +67,7 @@ MUTANTS = (
         "a checkout is closed without the provider",
         Patch(
             "veltrix.payments.online.lifecycle",
-            "            status = await provider.close(account.credentials, value.provider_id)\n",
+            "            status = await provider.close(account.credentials, payment.provider_id)\n",
             "            return await self._close(record)\n",
         ),
         breaks="who paid during an outage gets a ticket or a refund",
@@ -115,7 +115,7 @@ MUTANTS = (
         Patch(
             "veltrix.payments.online.takeover",
             "await self._import_unknown_payment(\n"
-            "                    organizer, account, provider_payment, is_late=value.is_complete\n"
+            "                    organizer, account, provider_payment, is_late=comparison.is_complete\n"
             "                )",
             "pass",
         ),

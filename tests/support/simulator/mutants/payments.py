@@ -20,7 +20,7 @@ MUTANTS = (
                 "        return +owed\n",
                 "        return Counter()\n",
             ),
-            Patch(_PAYMENTS, "if holding.is_inactive and late_minor > 0:", "if False:"),
+            Patch(_PAYMENTS, "if share.is_inactive and late_minor > 0:", "if False:"),
         ),
         features=("online",),
         complaint="was paid for .* which is|had no tickets, and is kept",
@@ -38,7 +38,7 @@ MUTANTS = (
             ),
             Patch(
                 "veltrix.payments.online.purchases",
-                "                amount_minor = paid_minor - sum(dates.values()) + amount_minor\n",
+                "                amount_minor = paid_minor - sum(shares_minor.values()) + amount_minor\n",
                 "                amount_minor = record.value.amount_minor\n",
             ),
         ),

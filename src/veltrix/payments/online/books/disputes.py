@@ -1,9 +1,9 @@
-"""Records the dispute (chargeback) of an online payment in the registrations, and queues webhooks.
+"""Records a chargeback in the registrations that an online payment paid for, and queues webhooks.
 
-One payment can pay for several registrations; `shares` has the part of each, by registration id. The amount
-that the provider has withdrawn is "offset" against these shares, so that it is not refunded as well. For
-example, €50 paid for two dates, and €20 is owed back because one date was cancelled. A chargeback of €50
-offsets that €20 at once, and the other €30 only when the organizer loses the dispute.
+When a buyer disputes a payment, the provider withdraws the money from the organizer. That money must not be
+refunded as well, so it is deducted from ("offset" against) what the registrations have received. Suppose €50
+paid for two registrations, and €20 is owed back because one was cancelled. A chargeback of €50 offsets that
+€20 at once. The other €30 still pays for a ticket, and is offset only if the organizer loses the dispute.
 
 The commands carry totals rather than differences, and each recorded change triggers another check. So the
 registrations converge on the provider's state, even if commands are repeated or delayed.
@@ -43,14 +43,18 @@ class Disputes:
     async def process(
         self, record: Record[PaymentRecord], shares: Mapping[str, PaymentShare]
     ) -> PaymentRecord:
-        """Process the dispute, and return the payment to store. If it changed, `shares` may be outdated."""
+        """Process the dispute, and return the payment to store.
+
+        `shares` has each registration's part of the payment, by registration id. If the returned payment
+        differs from the stored one, the caller must reload them.
+        """
         if record.value.dispute_status is None and record.value.dispute == record.value.announced_dispute:
             return record.value  # there is no dispute, and no change to announce
         draft = Record(deepcopy(record.value), record.document)
         await self._queue_webhook(draft)
         payment = draft.value
         is_lost = payment.withdrawn_minor > 0 and not payment.has_open_dispute
-        # Chargebacks can be recorded only if every affected partition's rules version supports them.
+        # During an upgrade, some events may still be processed by a version that cannot record chargebacks.
         partitions = {partition_of(share.event.id) for share in shares.values()}
         if all([await self._gateway.has_rules(partition, Since.DISPUTES) for partition in partitions]):
             await self._record_chargeback(draft, shares, is_lost=is_lost)
@@ -102,6 +106,7 @@ class Disputes:
                 offsets[registration_id],
             )
             if totals != (dispute.withdrawn_minor, dispute.offset_minor):
+                # The key makes a retry idempotent. With the version in it, earlier totals can be set again.
                 command_key = f"dispute/{registration_id}/{share.registration.version}/{totals}"
                 decided = await self._submit(
                     draft, RecordDispute(registration_id, draft.id, *totals, is_lost), command_key
@@ -117,6 +122,7 @@ def _offsets(withdrawn_minor: int, shares: Mapping[str, PaymentShare], *, is_los
     """
     existing_offsets, refundable, paid_for_tickets = [], [], []
     for registration_id, share in shares.items():
+        # Money that pays for nothing: it is owed back, or the organizer may still refund it.
         refundable_minor = share.line.owed_minor + share.line.undecided_minor
         existing_offsets.append((registration_id, _dispute_of(share).offset_minor))
         refundable.append((registration_id, refundable_minor))
@@ -130,13 +136,15 @@ def _offsets(withdrawn_minor: int, shares: Mapping[str, PaymentShare], *, is_los
 
 
 def _dispute_of(share: PaymentShare) -> Dispute:
+    """Return what the registration has recorded about this payment's chargeback; all zero if nothing."""
     account = share.registration.account
-    payment = share.line.payment.id
+    payment_id = share.line.payment.id
     disputes = () if account is UNSET else account.disputes
-    return next((dispute for dispute in disputes if dispute.payment == payment), Dispute(payment))
+    return next((dispute for dispute in disputes if dispute.payment == payment_id), Dispute(payment_id))
 
 
 def _refunded_by_hand_minor(share: PaymentShare) -> int:
+    """Return how much of this payment the organizer has entered as refunded outside the provider."""
     return sum(
         part.amount_minor
         for refund in share.refunds.values()
@@ -149,7 +157,8 @@ def _refunded_by_hand_minor(share: PaymentShare) -> int:
 def _has_unpaid_tickets(share: PaymentShare) -> bool:
     """Whether a chargeback left tickets unpaid, including past days of a cancelled course."""
     registration = share.registration
-    parts = _dispute_of(share).parts
-    if parts and is_cancelled_midway(share.event) and registration.status in SEATED:
-        return payable_minor(registration) > 0 or any(part.pot is Pot.FEE for part in parts)
-    return bool(parts and statement_of(share.event, registration).due_minor)
+    offset_funds = _dispute_of(share).parts
+    # When a course is cancelled midway, its past days must still be paid.
+    if offset_funds and is_cancelled_midway(share.event) and registration.status in SEATED:
+        return payable_minor(registration) > 0 or any(part.pot is Pot.FEE for part in offset_funds)
+    return bool(offset_funds and statement_of(share.event, registration).due_minor)

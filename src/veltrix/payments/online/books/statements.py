@@ -1,7 +1,10 @@
-"""Copies each live provider account's transactions into the journal, daily and before an accounting export.
+"""Copies the transactions of an organizer's payment provider account into our books, like a bank statement.
 
-A "reading" fetches the balances, then pages back through the transactions until it reaches the previous
-reading. Each step reads one page and is idempotent, so any process can continue.
+A reading runs daily and before an accounting export. It fetches the account's balances, then pages back
+through the transactions until it reaches those of the previous reading, and stores each as a row. If the
+balance rose by 100 EUR but the new rows add up to 98 EUR, an adjustment row of 2 EUR makes the books agree.
+
+Each step reads one page and is idempotent, so any process can continue a reading.
 """
 
 from __future__ import annotations
@@ -107,7 +110,9 @@ class ProviderStatements:
             await self._accounts.check_permissions(organizer)
 
     async def reverse(self, payment: Record[PaymentRecord]) -> None:
-        """Cancel the rows of a test payment by appending rows with the opposite amounts, dated today."""
+        """Cancel the rows of a payment that turned out to be a test, by appending opposite rows dated
+        today.
+        """
         organizer = payment.document.organizer
         now_ms = self._clock.now_ms()
         reversals = []
@@ -132,14 +137,17 @@ class ProviderStatements:
         )
 
     async def read_until(self, organizer: str, until_ms: int, *, required: bool) -> dict[str, bool]:
-        """Read all live accounts' statements up to this time, and return whether each is complete.
+        """Read all live accounts' statements up to this time, and return by account id whether that
+        succeeded.
 
         An outage raises `PortError` only if `required`.
         """
-        stored = await self._accounts.current_account(organizer)
+        current_account = await self._accounts.current_account(organizer)
         now_ms = self._clock.now_ms()
         live_ids = (
-            sorted(account.id for account in stored.by_id.values() if not account.test) if stored else []
+            sorted(account.id for account in current_account.by_id.values() if not account.test)
+            if current_account
+            else []
         )
         for account_id in live_ids:
             record = await self._load_or_create_progress(organizer, account_id)
@@ -163,7 +171,10 @@ class ProviderStatements:
         return record
 
     async def _poll_suspected_tests(self, organizer: str) -> None:
-        """Schedule a poll of the paid payments that have no stored mode (live or test) and may be tests."""
+        """Schedule a poll of the old payments that may be tests.
+
+        Earlier releases did not store whether a payment was real. The poll finds out, and reverses a test.
+        """
         account = await self._accounts.current_account(organizer)
         now_ms = self._clock.now_ms()
         async for record in self._payments.scan(organizer):
@@ -182,7 +193,7 @@ class ProviderStatements:
         if not progress.is_searched:
             await self._poll_suspected_tests(organizer)
             progress.is_searched = True
-        if not progress.since_ms:
+        if not progress.since_ms:  # the first reading goes back to before the organizer's first event
             events = [
                 (view.event.created_ms, view.event.spec.time_zone)
                 async for view in all_events(self._queries, organizer)
@@ -202,6 +213,10 @@ class ProviderStatements:
         )
 
     async def _read_page(self, organizer: str, account_id: str, progress: _Progress) -> None:
+        """Store the next page of transactions, and update `progress`.
+
+        An empty cursor (`progress.after`) begins a reading. The cursor is empty again when the reading ends.
+        """
         current_account = await self._accounts.current_account(organizer)
         if current_account is None or (stored_account := current_account.by_id.get(account_id)) is None:
             raise Rejected("the account was removed")
@@ -219,6 +234,7 @@ class ProviderStatements:
             )
         page = await provider.transactions(credentials, progress.since_ms, progress.after)
         if not progress.after:
+            # Unchanged balances show that they match the newest transaction on this first page.
             if await provider.balances(credentials) != progress.current.balances:
                 raise Unavailable("money moved while the statement was read")
             if page.items:
@@ -234,6 +250,7 @@ class ProviderStatements:
             progress.listed[movement.currency] = (
                 progress.listed.get(movement.currency, 0) + movement.net_minor
             )
+        # Fewer rows than items means that the previous reading was reached, so this one is complete.
         progress.after = page.after if len(rows) == len(page.items) else ""
         await self.rows.append(organizer, rows)
         if not progress.after:
@@ -249,11 +266,13 @@ class ProviderStatements:
         reading = progress.current
         differences = Counter(reading.balances)
         if progress.is_balanced:
+            # The rows matched the previous balances, so only the new transactions need to be checked.
             differences.subtract(progress.previous.balances)
             differences.subtract(progress.listed)
         else:
             async for record in self.rows.records.scan(organizer):
                 row = record.value
+                # Leave out rows that `add_payment` stored for money that arrived after the balances.
                 is_included = row.recorded_ms <= reading.at_ms or row.movement.at_ms <= reading.newest_ms
                 if row.account_id == account_id and is_included:
                     differences[row.movement.currency] -= row.movement.net_minor
@@ -275,6 +294,7 @@ class ProviderStatements:
                 await self.rows.append(organizer, [msgspec.structs.replace(row, is_adjustment=True)])
 
     async def _row(self, account_id: str, movement: Movement, event: str, zone: str = "UTC") -> ProviderRow:
+        """Build a transaction's row, dated in the time zone of its event, or in `zone` if it has no event."""
         if event:
             zone = (await self._event_cache.find(event)).event.spec.time_zone
         provider = account_id.partition("-")[0]

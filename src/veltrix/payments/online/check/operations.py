@@ -1,6 +1,8 @@
-"""API operations that test an organizer's payment provider account.
+"""API operations with which an organizer tests a payment provider account before selling tickets.
 
-The last check is stored, and becomes invalid when the account is saved again.
+`start` runs the steps that need no help, such as trying each permission of the API key. With a test key,
+later steps wait until the organizer has made a test payment, after which the client calls `advance`. Only the
+last check is stored, and it becomes invalid when the account is saved again.
 """
 
 from __future__ import annotations
@@ -40,6 +42,7 @@ _STRIPE_PERMISSIONS: Final = {
     }.items()
     for step in steps.split()
 }
+"""The permissions that each step needs, as Stripe names them. The advice for a failed step quotes them."""
 
 
 class CheckStepOut(msgspec.Struct):
@@ -93,16 +96,16 @@ class AccountChecks:
         account, check = await self._load(organizer)
         steps = check.steps.values()
         return AccountCheckOut(
-            check.id,
-            account.provider,
-            account.test,
-            check.currency,
-            check.notice_url,
-            format_timestamp(check.started_ms),
+            id=check.id,
+            provider=account.provider,
+            test=account.test,
+            currency=check.currency,
+            notice_url=check.notice_url,
+            started_at=format_timestamp(check.started_ms),
             # `CheckState` lists the worst state first.
-            min((step.state for step in steps), key=list(CheckState).index),
-            [_step_out(step, account.provider, request.language) for step in steps],
-            check.transcript,
+            state=min((step.state for step in steps), key=list(CheckState).index),
+            steps=[_step_out(step, account.provider, request.language) for step in steps],
+            transcript=check.transcript,
         )
 
     @Operation(
@@ -122,15 +125,16 @@ class AccountChecks:
         account = await self._account(organizer)
         now_ms = self._ports.clock.now_ms()
         check = Check(
-            CHECK_PAYMENT_PREFIX + self._ports.entropy.token(8).hex(),
-            account.checked_ms,
-            now_ms,
-            await self._newest_event_currency(organizer),
-            self._links.provider_webhook(account.provider, organizer),
-            f"{self._links.base_url}/console/payment-account/check",
+            id=CHECK_PAYMENT_PREFIX + self._ports.entropy.token(8).hex(),
+            account_ms=account.checked_ms,
+            started_ms=now_ms,
+            currency=await self._newest_event_currency(organizer),
+            notice_url=self._links.provider_webhook(account.provider, organizer),
+            return_url=f"{self._links.base_url}/console/payment-account/check",
         )
         await CheckRun(self._accounts.providers[account.provider], account, check, now_ms).start()
         await self._checks.update(organizer, _RECORD_ID, lambda _: check, now_ms)
+        # With a working API key, also refresh the permissions that are stored with the account.
         if check.steps["key"].state is CheckState.PASSED:
             await self._accounts.check_permissions(organizer)
         return await self.read(request, organizer)
@@ -152,12 +156,17 @@ class AccountChecks:
         await CheckRun(self._accounts.providers[account.provider], account, check, now_ms).advance()
 
         def with_new_webhooks(stored: Check | None) -> Check | None:
+            """Keep the webhooks that arrived while the steps ran. Store nothing if a new check has begun."""
             return replace(check, webhooks=stored.webhooks) if stored and stored.id == check.id else None
 
         await self._checks.update(organizer, _RECORD_ID, with_new_webhooks, now_ms)
         return await self.read(request, organizer)
 
     async def record_webhook(self, organizer: str, payment: str) -> None:
+        """Note that the provider's webhook arrived for a test payment, whose id starts with the check's
+        id.
+        """
+
         def with_webhook(check: Check | None) -> Check | None:
             if check is None or not payment.startswith(check.id):
                 return None
@@ -174,6 +183,7 @@ class AccountChecks:
     async def _load(self, organizer: str) -> tuple[StoredProviderAccount, Check]:
         account = await self._account(organizer)
         record = await self._checks.get(organizer, _RECORD_ID)
+        # Both times say when the account was saved. If they differ, the check tested other settings.
         if record is None or record.value.account_ms != account.checked_ms:
             raise Problem("not_found")
         return account, record.value
@@ -189,6 +199,7 @@ class AccountChecks:
 
 
 def _step_out(step: Step, provider: str, language: str) -> CheckStepOut:
+    """Translate a step. Its name is either a kind ("balance") or names a payment method ("method/card")."""
     translations, (kind, _, method) = texts(language, "console"), step.name.partition("/")
     title = (
         translations["payment_account"]["method_names"].get(method, method)

@@ -1,7 +1,10 @@
-"""The steps that test a payment provider account.
+"""The steps that test an organizer's Stripe or Mollie account, so that mistakes show before a sale opens.
 
-With any API key, they probe permissions and open checkouts that stay unpaid. With a test key, the organizer
-then pays twice: the first payment is refunded, and the second is disputed.
+With any API key, `CheckRun.start` probes the permissions and opens checkouts that stay unpaid. With a test
+key, the organizer then pays twice: the first payment is refunded, and the second is disputed. A step that
+needs such a payment waits with the checkout's URL, and `CheckRun.advance` repeats it in a later request.
+
+A step passes by returning. Otherwise it raises `_NotPassed` with the key of the advice to show.
 """
 
 from __future__ import annotations
@@ -148,8 +151,10 @@ class CheckRun:
         return step
 
     def _failure_reason(self, step: str, error: Exception) -> str:
+        """Return the key of the advice for a provider's error in this step."""
         if not isinstance(error, Rejected):
             return "unreachable" if isinstance(error, Unavailable) else "unexpected"
+        # Mollie reads balances and payouts with a separate access token instead of the API key.
         if self._is_mollie and step in ("balance", "payouts", "test_balance"):
             return "token"
         if step == "key":
@@ -193,7 +198,7 @@ class CheckRun:
     async def _open_checkout(self, name: str, method: str) -> ProviderPayment:
         check = self._check
         currency = ONLY_CURRENCY.get(method, self._check.currency)
-        opening = CheckoutRequest(
+        request = CheckoutRequest(
             id=f"{check.id}-{name}",
             attempt=1,
             amount_minor=trial_price_minor(currency),
@@ -207,15 +212,19 @@ class CheckRun:
             closes_ms=self._now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000,
             only_method=method,
         )
-        return await self._provider.open(self._credentials, opening)
+        return await self._provider.open(self._credentials, request)
 
     async def _check_method(self, method: str) -> None:
+        """Check that a checkout with this payment method can be opened, closed and read."""
         checkout = await self._open_checkout(method, method)
         await self._provider.close(self._credentials, checkout.id)
         await self._provider.look(self._credentials, checkout.id)
 
     async def _require_paid(self, name: str, instruction: str = "") -> ProviderPayment:
-        """Return the named test payment, opening it if needed. Raises `_NotPassed` until it is paid."""
+        """Return the named test payment, opening it if needed.
+
+        Until it is paid, raise `_NotPassed` with `instruction`, the key of the text that says how to pay.
+        """
         checkouts = self._check.checkouts
         payment = await self._provider.look(self._credentials, checkouts[name]) if name in checkouts else None
         if payment is None or payment.state is ProviderPaymentState.CLOSED:
@@ -234,10 +243,11 @@ class CheckRun:
         return _NotPassed(reason) if is_late else _NotPassed("wait", CheckState.WAITING)
 
     async def _check_refund(self) -> None:
+        """Refund the first test payment, and check that the provider lists exactly this refund."""
         payment = await self._require_paid("refunded")
         check = self._check
         price_minor = trial_price_minor(check.currency)
-        order = RefundOrder(
+        request = RefundOrder(
             f"{check.id}-refund",
             attempt=1,
             payment=f"{check.id}-refunded",
@@ -245,18 +255,19 @@ class CheckRun:
             amount_minor=price_minor,
             currency=check.currency,
         )
-        await self._provider.refund(self._credentials, order)
+        await self._provider.refund(self._credentials, request)
         refunds = await self._provider.refunds(self._credentials, payment.reference, check.currency)
         sent = [
             (refund.order, refund.amount_minor)
             for refund in refunds
             if refund.state is not RefundState.FAILED
         ]
-        if sent != [(order.id, payment.paid_minor)]:
+        if sent != [(request.id, payment.paid_minor)]:
             raise _NotPassed("unexpected", detail=", ".join(refund.detail for refund in refunds))
 
     async def _check_dispute(self) -> None:
         payment = await self._require_paid("disputed", instruction="pay_disputed")
+        # The provider has a page on which the organizer must trigger the test chargeback.
         if payment.test_url and not payment.disputed:
             raise _NotPassed("charge_back", CheckState.WAITING, url=payment.test_url)
         if not payment.withdrawn_minor:
@@ -270,7 +281,7 @@ class CheckRun:
         """Check that the new transactions include the test payment and add up to the new balance."""
         check = self._check
         cursor = ""
-        payments = set[str]()
+        payment_ids = set[str]()
         unexplained = Counter(await self._provider.balances(self._credentials))
         unexplained.subtract(check.balances)
         for _ in range(limits.PAYOUT_PAGES_MAX):
@@ -280,8 +291,9 @@ class CheckRun:
             new_movements = list(takewhile(lambda movement: movement.id != check.newest, page.items))
             for movement in new_movements:
                 unexplained[movement.currency] -= movement.net_minor
-                payments.add(movement.payment)
+                payment_ids.add(movement.payment)
+            # Stop at the first transaction from before the check, or after the last page.
             if new_movements != page.items or not (cursor := page.after):
                 break
-        if any(unexplained.values()) or f"{check.id}-refunded" not in payments:
+        if any(unexplained.values()) or f"{check.id}-refunded" not in payment_ids:
             raise self._wait_or_fail("unbalanced")
