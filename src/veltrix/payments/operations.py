@@ -1,8 +1,10 @@
-"""API operations with which an organizer manually records a payment or refund, or decides to refund
-cancelled tickets.
+"""API operations with which an organizer records money by hand, or decides about a refund.
 
-Money for a cancelled ticket is "undecided" while the organizer still has to choose between refunding and
-keeping it. In the API, a `seat` is a ticket.
+`recordPayment` has three uses. An amount of 2500 (cents) records a payment, and -2500 a refund that the
+organizer has sent. With `mistaken`, -2500 is a reversal: it corrects a wrong entry, and no money moved.
+
+`returnMoney` decides about the money for a cancelled ticket, which is "undecided" until the organizer refunds
+it or keeps it as a fee. In the API, `seat` is a ticket number.
 """
 
 from __future__ import annotations
@@ -69,10 +71,10 @@ class TransferReopener(Protocol):
     """Implemented by `ReversedTransfers` in `payments/bank`."""
 
     async def reopen(self, event: Event, line: PaymentLine, amount_minor: int, command: str) -> None:
-        """Return `amount_minor` of an imported bank transfer to review once the reversal `command` is
-        accepted.
+        """Put a reversed transfer from a bank statement back among those that the organizer must assign.
 
-        Call this before submitting the reversal, so that a crash cannot lose the money.
+        This takes effect once the reversal with the id `command` is accepted. Call it before submitting the
+        reversal, so that a crash cannot lose the money.
         """
 
 
@@ -112,6 +114,7 @@ async def check_refunded_ticket(gateway: CommandGateway, access: RegistrationAcc
     """Raise `Problem` unless a refund can refer to this ticket."""
     if all(ticket.number != number for ticket in access.registration.seats):
         raise Problem(Refusal.UNKNOWN_SEAT.value)
+    # Only business rules with the money journal can tie a refund to a ticket.
     if not await gateway.has_journal(access.cached_event.partition):
         raise invalid_body(FieldFault("/seat", "needs_upgrade"))
 
@@ -188,7 +191,11 @@ def _command_for(
 
 
 def _mistaken_payment(statement: Statement, body: PaymentBody) -> PaymentLine:
-    """Return the payment to reverse. Raises `Problem` if the amount cannot be reversed."""
+    """Return the payment to reverse. Raises `Problem` if the amount cannot be reversed.
+
+    Of the payments that the body's id allows and that still have unrefunded money (`held_minor`), this is the
+    newest with the body's reference, or else the newest of all.
+    """
     candidates = [line for line in statement.payments if body.payment in (UNSET, line.payment.id)]
     lines = [line for line in candidates if line.held_minor]
     lines = [line for line in lines if body.reference and line.payment.reference == body.reference] or lines
@@ -199,6 +206,8 @@ def _mistaken_payment(statement: Statement, body: PaymentBody) -> PaymentLine:
 
 def reversal_problem(lines: Iterable[PaymentLine], amount_minor: int) -> Problem:
     """Return the error that explains why a payment, made up of `lines`, cannot be reversed by this amount."""
+    # Online payments can never be reversed. For the others, blame a refund that is being sent or was sent if
+    # the payment would have covered the amount without it.
     lines = [line for line in lines if line.payment.source is not MoneySource.PROVIDER]
     is_refund_the_cause = any(line.sending_minor or line.refunded_minor for line in lines) and (
         amount_minor <= sum(line.held_minor + line.refunded_minor for line in lines)
@@ -268,7 +277,7 @@ class ManualPaymentOperations:
         """
         cached_event = access.cached_event
         gateway = self._submitter.gateway
-        # Compute the command's id and fingerprint, to find the decision of an earlier attempt.
+        # A retry would fail the checks below, because its first attempt has already reversed the payment.
         content = fingerprint_content((identity.route, access.registration.id), body)
         envelope = self._submitter.envelope(identity, cached_event, command, content)
         if await gateway.first_decision(envelope.id, envelope.fingerprint) is not None:
@@ -276,6 +285,7 @@ class ManualPaymentOperations:
         statement = statement_of(cached_event.event, access.registration)
         line = _mistaken_payment(statement, body)
         is_imported = is_imported_reference(line.payment.reference)
+        # Business rules without the money journal can reverse only the newest payment, and no imported one.
         if is_imported or (body.payment and line is not statement.reversible):
             await gateway.require_rules(cached_event.partition, Since.JOURNAL)
         if is_imported:
@@ -312,7 +322,7 @@ class ManualPaymentOperations:
             raise invalid_body(
                 FieldFault(f"/{chosen_options[-1]}", "one_decision", {"other": chosen_options[0]})
             )
-        # Refuse the request while the event's partition runs rules that are too old for this refund.
+        # During an upgrade, the business rules in force may be too old for this kind of refund.
         version = rules_for_refund(access.cached_event.event, body.percent)
         await self._submitter.gateway.require_rules(access.cached_event.partition, version)
         command = ReturnMoney(

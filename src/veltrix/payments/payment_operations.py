@@ -1,4 +1,9 @@
-"""Reads and refunds one payment, in the same way for every payment method."""
+"""API operations that read and refund one payment, whatever its method.
+
+Online payments are delegated to `OnlinePaymentOperations`, which has the provider send the refund. For
+offline payments, such as cash and bank transfers, the organizer returns the money and the refund is only
+recorded. Offline payments are read from the registration's statement, which has a line for each payment.
+"""
 
 from __future__ import annotations
 
@@ -68,6 +73,7 @@ class PaymentOperations:
         refunds = {refund.id: _refund_out(access.registration.id, refund) for refund in statement.refunds}
         for line in statement.payments:
             if payment := await self._online.find(access, line.payment.id):
+                # The online version of a refund has the provider's details, so it replaces the statement's.
                 refunds |= {refund.id: refund for refund in payment.refunds}
         if refund_id not in refunds:
             raise Problem("not_found")
@@ -107,13 +113,15 @@ class PaymentOperations:
         line = next((line for line in statement.payments if line.payment.id == body.payment), None)
         if line is None or line.payment.source is MoneySource.PROVIDER:
             return await self._online.refund(request, body)
-        # Refunding a specific payment needs the rules version that introduced the journal.
+        # During an upgrade, older business rules may be in force, which cannot refund a specific payment.
         await self._gateway.require_rules(access.cached_event.partition, Since.JOURNAL)
         if body.seat:
             await check_refunded_ticket(self._gateway, access, body.seat)
+        # What has not been refunded yet, less the refunds that are on their way.
         refundable_minor = line.held_minor - line.sending_minor
         amount_minor = body.amount_minor or refundable_minor
-        # An interrupted attempt may have made the refund. The log then recognizes the repeated command.
+        # A resumed request skips this check, because its interrupted attempt may have made the refund.
+        # Submitting the same command again then returns the first result.
         if not 0 < amount_minor <= refundable_minor and not request.is_resumed:
             fault = "too_large" if refundable_minor else "nothing_to_refund"
             maximum = MoneyParam(refundable_minor, statement.currency)
@@ -134,6 +142,7 @@ class PaymentOperations:
         return json_response(await self._read_refunded(request))
 
     async def _read_refunded(self, request: HttpRequest) -> PaymentShown:
+        """Read the refunded payment from a freshly loaded registration."""
         return await self.read(await self._registrations.resolve(request), request.result)
 
 

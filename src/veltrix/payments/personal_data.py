@@ -1,8 +1,9 @@
-"""Exports and erases a person's payments, their bank accounts, and their unmatched bank transfers.
+"""Answers a person's request to export or erase their payments, bank accounts and unmatched transfers.
 
-Each class handles data access and erasure requests for the stored record types in its `kinds`. `subject` is
-the person, and `subject.presences` has their data for each event. A "question" is an unmatched transfer that
-awaits the organizer's review.
+Each class covers the stored record types in its `kinds`. `subject` is the person, and `subject.presences` has
+their registrations, order ids and encryption key ids for each event. Most data is erased by destroying those
+keys, so `erase` deals only with what they do not encrypt. The `Kept…` types are rows of the export or of the
+report about an erasure.
 """
 
 from __future__ import annotations
@@ -39,10 +40,7 @@ _GENERATED_ID: Final = re.compile(r"[a-z]+[-_][0-9a-f]{16,}")
 
 
 class PaymentData(PersonalDataStore):
-    """A person's payments and refunds.
-
-    They are read from the ledger, so they include those for transferred tickets.
-    """
+    """A person's payments and refunds, including those for tickets that they have given to somebody else."""
 
     kinds = ("online_payment",)
 
@@ -94,6 +92,7 @@ class BankAccountData(PersonalDataStore):
         """Do nothing: each account is encrypted with its payer's key, which the erasure destroys."""
 
     async def find(self, subject: DataSubject) -> list[KeptBankAccount]:
+        """Return the accounts that the person paid from or entered, or to which a refund was sent."""
         organizer, presences = subject.organizer, subject.presences
         references = {payment.reference for event_data in presences for payment in _payments(event_data)}
         if not references:
@@ -110,10 +109,13 @@ class BankAccountData(PersonalDataStore):
                 # an account entered under another address may not be theirs
                 if same_email(entered.email, subject.email or "")
             ]
+            # The accounts from which a refund bounced.
             returned = await self._accounts.returned_accounts(organizer, order)
             accounts += [_exported_account(AccountOrigin.RETURNED, account) for account in returned.values()]
-        known = {account.iban for account in accounts}
-        accounts += [account for account in await self._legacy_accounts(subject) if account.iban not in known]
+        known_ibans = {account.iban for account in accounts}
+        accounts += [
+            account for account in await self._legacy_accounts(subject) if account.iban not in known_ibans
+        ]
         accounts += [
             _exported_account(AccountOrigin.REFUND_FILE, account)
             for account in await self._accounts_in_refund_files(subject)
@@ -123,10 +125,10 @@ class BankAccountData(PersonalDataStore):
     async def _legacy_accounts(self, subject: DataSubject) -> list[KeptBankAccount]:
         """Return the person's accounts in the per-registration format of releases up to 0.7.0."""
         holders = [
-            (registration, holder)
+            (registration, holder_version)
             for event_data in subject.presences
             for registration in event_data.registrations
-            for holder in event_data.holder_versions(registration)
+            for holder_version in event_data.holder_versions(registration)
         ]
         return [
             _exported_account(origin, account)
@@ -136,20 +138,21 @@ class BankAccountData(PersonalDataStore):
         ]
 
     async def _accounts_in_refund_files(self, subject: DataSubject) -> list[BankAccount]:
-        keys = {key for event_data in subject.presences for key in event_data.keys}
+        """Return the person's accounts in the files of refund transfers that were prepared for the bank."""
+        key_ids = {key for event_data in subject.presences for key in event_data.keys}
         orders = {order for event_data in subject.presences for order in event_data.orders}
         encrypted: list[tuple[str, str, EncryptedAccount]] = []
         async for record in self._files.files(subject.organizer, tuple(FileState)):
             encrypted += [
                 (entry.event or record.document.event, entry.registration, entry.account)
                 for entry in record.value.entries
-                if entry.account.key in keys or entry.payer in orders
+                if entry.account.key in key_ids or entry.payer in orders
             ]
         return list((await self._accounts.decrypt(dict(enumerate(encrypted)))).values())
 
 
 class UnmatchedPaymentData(PersonalDataStore):
-    """Unmatched bank transfers that came from the person's account or were suggested as theirs."""
+    """Bank transfers that await the organizer's review, and that may be the person's."""
 
     kinds = ("payment-question", "payment-dismissed")
 
@@ -160,8 +163,8 @@ class UnmatchedPaymentData(PersonalDataStore):
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         """Export the transfers that can be reliably attributed to the person.
 
-        An entered IBAN may be someone else's and a match by amount is a guess, so neither counts. A match by
-        name does not count for a person identified only by a link.
+        An entered IBAN may be someone else's and a match by amount is a guess, so neither counts. Nor does a
+        match by name if the person only has a registration's link: anybody can register under any name.
         """
         if not any(
             registration.has_price()
@@ -171,16 +174,16 @@ class UnmatchedPaymentData(PersonalDataStore):
             return
         accounts = await self._accounts.find(subject)
         ibans = {account.iban for account in accounts if account.origin is AccountOrigin.PAYMENT} - {""}
-        # `question.by` says what a suggested match was based on.
+        # `transfer.by` says what a suggested match was based on.
         reliable_match_kinds = ("reference",) if subject.by_link else ("reference", "name")
         for record, payer in await self._unmatched_payments.with_payers(subject.organizer):
-            question = record.value
+            transfer = record.value
             if _normalize_iban(payer.account) in ibans or (
-                question.by in reliable_match_kinds and _belongs_to_subject(subject, question)
+                transfer.by in reliable_match_kinds and _belongs_to_subject(subject, transfer)
             ):
                 export.unmatched_payments.append(
                     KeptUnmatchedPayment(
-                        question.amount_minor, question.currency, question.day or None,
+                        transfer.amount_minor, transfer.currency, transfer.day or None,
                         payer.name, payer.account, payer.text,
                     )
                 )  # fmt: skip
@@ -192,10 +195,10 @@ class UnmatchedPaymentData(PersonalDataStore):
         review.
         """
         ibans = {account.iban for account in await self._accounts.find(subject)} - {""}
-        keys = sorted({key for event_data in subject.presences for key in event_data.keys})
+        key_ids = sorted({key for event_data in subject.presences for key in event_data.keys})
         for record, payer in await self._unmatched_payments.with_payers(subject.organizer) if ibans else ():
             if _normalize_iban(payer.account) in ibans:
-                await self._unmatched_payments.add_encryption_key(record, keys)
+                await self._unmatched_payments.add_encryption_key(record, key_ids)
 
 
 class UnaccountedPaymentData(PersonalDataStore):
@@ -219,12 +222,14 @@ class UnaccountedPaymentData(PersonalDataStore):
 
         The amount and the provider's id stay for the organizer to decide on.
         """
+        # Search again, because a write is skipped if its record has changed meanwhile.
         while payments := await self._find(subject):
             for record, provider_payment in payments:
                 record.value.listed = replace(provider_payment, payer_name="", payer_email="")
                 await self._store.current.change(record, record.value)
 
     async def _find(self, subject: DataSubject) -> list[tuple[Record[Unaccounted], KnownPayment]]:
+        # A link does not prove that its user owns the address, so nothing is looked up for it.
         emails = [] if subject.by_link or not subject.email else [subject.email, *subject.earlier_emails]
         return [
             (record, provider_payment)
@@ -267,13 +272,14 @@ def _has_manual_reference(payment: KeptPayment) -> bool:
     return bool(reference) and not is_generated and payment.source is not MoneySource.PROVIDER
 
 
-def _belongs_to_subject(subject: DataSubject, question: UnmatchedPayment) -> bool:
-    """Return whether the transfer names one of the person's orders, or was suggested while they held the
-    registration.
+def _belongs_to_subject(subject: DataSubject, transfer: UnmatchedPayment) -> bool:
+    """Whether the transfer names one of the person's orders or, naming none, was suggested as theirs.
+
+    A suggested transfer is encrypted with the key of whoever held the registration at that time.
     """
-    if question.orders:
-        return any(not event_data.orders.isdisjoint(question.orders) for event_data in subject.presences)
-    return any(not event_data.keys.isdisjoint(question.keys) for event_data in subject.presences)
+    if transfer.orders:
+        return any(not event_data.orders.isdisjoint(transfer.orders) for event_data in subject.presences)
+    return any(not event_data.keys.isdisjoint(transfer.keys) for event_data in subject.presences)
 
 
 def _exported_account(origin: AccountOrigin, account: BankAccount) -> KeptBankAccount:

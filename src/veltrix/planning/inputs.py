@@ -1,7 +1,8 @@
-"""The inputs of a capacity prediction (`veltrix plan`): the on-sale, the installation and its measured costs.
+"""The inputs from which `veltrix plan` predicts whether a server copes with the rush when sales open.
 
-An on-sale is the rush when ticket sales open. A decider is a process that accepts or refuses orders. Invalid
-values raise a `ValueError` that names the field.
+`Situation` describes that rush (the on-sale), such as 20,000 people for 5,000 seats. `Setup` describes the
+installation, and `Costs` what each step of a visit was measured to cost on it. Invalid values raise a
+`ValueError` that names the field.
 """
 
 from __future__ import annotations
@@ -49,8 +50,9 @@ class Tls(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """An arrival pattern over `within_s` seconds (0: all at once), split into equal periods with relative
-    `weights`.
+    """When people arrive: over `within_s` seconds (0: all at once), split into equal, weighted periods.
+
+    With 60 seconds and the weights (3, 1), three quarters of the people arrive in the first 30 seconds.
     """
 
     within_s: float = 0.0
@@ -65,8 +67,8 @@ class Arrival:
         """Return the fraction of the people who have arrived by `time_s`."""
         if time_s >= self.within_s:
             return 1.0
-        periods, part = divmod(time_s / self.within_s * len(self.weights), 1)
-        return (sum(self.weights[: int(periods)]) + part * self.weights[int(periods)]) / sum(self.weights)
+        periods, fraction = divmod(time_s / self.within_s * len(self.weights), 1)
+        return (sum(self.weights[: int(periods)]) + fraction * self.weights[int(periods)]) / sum(self.weights)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -116,6 +118,7 @@ class Setup:
     http_processes: int
     """The number of HTTP processes. With 0, the decider also serves HTTP."""
     deciders: int = 1
+    """The number of processes that accept or refuse orders."""
     is_cluster: bool = False
     connections: int = limits.CONNECTIONS_MAX
     """The connection limit of each process that serves HTTP."""
@@ -127,13 +130,20 @@ class Setup:
     mails_per_s: float = 0.0
     """The mail rate limit, or 0 for no limit."""
     payments_per_s: float = limits.PROVIDER_RATE_USED * limits.PROVIDER_RATE / 2  # 2 requests each
+    """The payment rate to simulate: by default the usable share of the provider's request limit."""
     has_generator: bool = False
     """Whether the load generator (`veltrix load --browsers`) runs on the same cores."""
-    configured_payments_per_s: float = 10.0  # the provider's limit; older releases always used 10
+    configured_payments_per_s: float = 10.0
+    """The rate that the provider's settings allow; 10 in the calibrations of older releases.
+
+    If `payments_per_s` differs, the operator has overridden it.
+    """
     mail_budget: MailBudget = UNLIMITED
     mail_delay_s: float = limits.RUSH_DELAY_S
+    """How long mails may be held back during a rush, to leave the CPU to orders."""
     database_cores: int = 4
     partitions: int = CLUSTER_PARTITIONS
+    """The number of shards over which events are spread. Each is served by one decider."""
 
     def __post_init__(self) -> None:
         _require("cores", self.cores, 1, limits.PLAN_CORES_MAX)
@@ -147,7 +157,7 @@ class Setup:
         _require("payments_per_s", self.payments_per_s, 0.01)
 
     def with_provider(self, buyers_per_s: float) -> Setup:
-        """Return the setup with a provider's configured limit, unless the operator has given another."""
+        """Return the setup with this configured payment rate. An override by the operator stays in force."""
         is_overridden = self.payments_per_s != self.configured_payments_per_s
         per_s = self.payments_per_s if is_overridden else buyers_per_s
         return replace(self, payments_per_s=per_s, configured_payments_per_s=buyers_per_s)
@@ -165,6 +175,7 @@ class Cost:
     http_s: float = 0.0
     decider_s: float = 0.0
     generator_s: float = 0.0
+    """The time in the load generator, which simulates the browsers in a load test."""
     sent_bytes: float = 0.0
     proxy_s: float = 0.0
     database_s: float = 0.0
@@ -202,8 +213,8 @@ _STORED_ORDER: Final = Cost(database_s=240e-6)
 class Costs:
     """The measured cost of each step of one person's visit.
 
-    Calibration runs without a cluster, so `batch` (of any size) and `stored_order` (in PostgreSQL) are
-    constants from `python -m benchmarks.cluster events`.
+    Calibration runs without a cluster, so the defaults of `batch` and `stored_order` are constants from
+    `python -m benchmarks.cluster events`.
     """
 
     page: Cost
@@ -215,6 +226,7 @@ class Costs:
     renderings: Cost
     """The cost per process, not per person, of caching the forms of one paid event."""
     seats_poll: Cost
+    """The cost of an open form's periodic request for the number of free seats."""
     refusal: Cost
     free_order: Cost
     paid_order: Cost
@@ -230,7 +242,9 @@ class Costs:
     connection_bytes: int
     restart_s: float
     batch: Cost = _BATCH
+    """The fixed cost of committing a batch of orders, whatever its size."""
     stored_order: Cost = _STORED_ORDER
+    """The cost of writing one order to PostgreSQL."""
     fsync_s: float = 0.0
     """How long a commit waits for the disk of the data directory."""
 

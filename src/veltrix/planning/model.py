@@ -1,9 +1,13 @@
-"""Simulates an on-sale (the rush when ticket sales open) for `prediction.py`.
+"""Simulates the rush when ticket sales open, for `prediction.py`.
 
-This is a fluid model: people are fractional quantities, and time advances in ticks. In each tick, every
-resource spends its capacity on payments, on mails (unless a rush delays them) and on queued requests. Once a
-resource is exhausted, only requests that do not need it are served. Visits in progress go before new visits,
-as in `commands/intake.py`. A decider is a process that accepts or refuses orders.
+A visitor loads the page with its styles and script, fills in the form, orders, and gets an answer: a ticket,
+a waitlist place or "sold out". People take these steps in groups of fractional size, and time advances in
+ticks. If an order occupies the decider (the process that accepts or refuses orders) for 1 ms, a tick of 50 ms
+serves 50 people of a group, and the rest stay queued.
+
+In each tick, every resource is spent on payments, on mails (unless a rush delays them) and on requests. Once
+a resource is exhausted, only requests that do not need it are served. Visits in progress go before new
+visits, as in `commands/intake.py`.
 """
 
 from __future__ import annotations
@@ -34,7 +38,7 @@ _PAYMENT_FSYNCS: Final = 10  # seven commits, each also waiting about half of an
 _EPSILON: Final = 1e-6
 
 Load = dict[Resource, float]
-"""The seconds for which something occupies each resource's whole capacity."""
+"""The seconds for which work occupies each whole resource: 8 ms of CPU time occupy four cores for 2 ms."""
 
 
 class Request(Enum):
@@ -53,7 +57,7 @@ class Request(Enum):
     REFUSED_ORDER = auto()
     WAITLIST_ORDER = auto()
     TICKET = auto()
-    LAST_RELOAD = auto()
+    LAST_RELOAD = auto()  # a reload after the answer "sold out", which ends the visit
 
 
 _SOLD_OUT_VARIANTS: Final = {
@@ -137,9 +141,9 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
     batches = costs.batch * ((min(situation.events, setup.partitions) - 1) / _ORDERS_PER_BATCH)
     reload = public(costs.reload)
     # What each order costs in addition: its answers to the form's questions, and its share of batches.
-    command = costs.question * situation.questions + batches
+    order_overhead = costs.question * situation.questions + batches
     acceptance_cost = costs.free_order if situation.payment is Payment.FREE else costs.paid_order
-    order = acceptance_cost + costs.stored_order + command
+    order = acceptance_cost + costs.stored_order + order_overhead
     return {
         # The measured cost of a page is split among its HTML, styles and script.
         Request.PAGE: first_visit_cost + public(costs.page) * 0.5,
@@ -152,8 +156,8 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
         Request.SOLD_OUT_FORM: public(costs.form),
         Request.POLL: public(costs.seats_poll),
         Request.ORDER: order,
-        Request.REFUSED_ORDER: costs.refusal + command,
-        Request.WAITLIST_ORDER: costs.refusal + command + order,  # refused first, then resubmitted
+        Request.REFUSED_ORDER: costs.refusal + order_overhead,
+        Request.WAITLIST_ORDER: costs.refusal + order_overhead + order,  # refused first, then resubmitted
         Request.TICKET: costs.ticket,
         Request.LAST_RELOAD: reload,
     }
@@ -168,7 +172,8 @@ def load_of(cost: Cost, setup: Setup, events: int) -> Load:
     partitions = min(events, setup.partitions)
     return {
         Resource.HTTP: cost.http_s / setup.http_processes if setup.http_processes else 0.0,
-        # A partition waits for its commit, while the others of its process go on.
+        # Events are spread over partitions, which work in parallel. The limit is either the decider with the
+        # most partitions, or a single partition, which also waits for its database commits.
         Resource.DECIDER: max(deciding_s * math.ceil(partitions / setup.deciders), deciding_s + database_s)
         / partitions,
         Resource.DATABASE: database_s / setup.database_cores,
@@ -183,7 +188,7 @@ def _payments_per_s(setup: Setup, fsync_s: float) -> float:
     """Return the payment rate: the provider's limit, or less if a slow disk blocks all payment workers."""
     fastest_per_s = max(setup.payments_per_s, RateLimit(limits.STRIPE_LIVE_RATE).buyers_per_s)
     workers = 2 * fastest_per_s * limits.PROVIDER_STEP_S  # one half for the queue, and one for webhooks
-    payment_s = 2 * PROVIDER_LATENCY_S + _PAYMENT_FSYNCS * fsync_s
+    payment_s = 2 * PROVIDER_LATENCY_S + _PAYMENT_FSYNCS * fsync_s  # two provider requests for each payment
     return min(setup.payments_per_s, max(1, setup.http_processes) * workers / payment_s)
 
 
@@ -194,6 +199,7 @@ class _Queue:
     """
 
     def __init__(self) -> None:
+        # Each item is ((rank, arrival number), group), so the smallest item is served next.
         self._lanes: defaultdict[Request, deque[tuple[tuple[int, int], Group]]] = defaultdict(deque)
         self._arrived = 0
 
@@ -232,25 +238,25 @@ class _Backlog:
         self._pending = self._total = 0.0
 
     def add(self, group: Group, start_s: float, now_s: float) -> None:
-        """Add work that came up between these times."""
+        """Add an item for each person of a group that was served between these times, and update `done_s`."""
         count = group.people
         self._pending += count
         self._total += count
         self._first_s = min(self._first_s, start_s)
+        # The last item ends after the work before it, but not before the mail quota (`_budget`) allows.
         ahead = max(0, round(self._total) - 1)
         allowed_s = self._first_s + self._allowed_ms(ahead) / 1000
         self.done_s = max(max(self.done_s or 0.0, start_s) + count * self._seconds_per_item, now_s, allowed_s)
         self.longest_wait_s = max(self.longest_wait_s, self.done_s - group.due_s)
         if (deadline_s := now_s + self._patience_s) < allowed_s:
+            # The quota is the cause: all items beyond those that it allows by the deadline are late.
             in_time = bisect_right(range(ahead), 1000 * (deadline_s - self._first_s), key=self._allowed_ms)
             self.late += min(count, self._total - in_time)
         elif deadline_s < self.done_s:
             self.late += min(count, (self.done_s - deadline_s) / self._seconds_per_item)
 
     def _allowed_ms(self, ahead: int) -> int:
-        """Return how long after the first mail the sending limit allows a mail with `ahead` mails before
-        it.
-        """
+        """Return how long after the first mail the quota allows one that has `ahead` mails before it."""
         return self._budget.due_ms((), Priority.TICKET, 0, ahead)
 
     def work(self, used: Load, tick_s: float) -> None:
@@ -264,6 +270,7 @@ class _Backlog:
 
 
 def _remaining_capacity(load: Load, used: Load, tick_s: float) -> float:
+    """Return how many more items with this load fit into the tick, given the scarcest resource."""
     fitting = [(tick_s - used[resource]) / seconds for resource, seconds in load.items() if seconds]
     return max(0.0, min(fitting, default=math.inf))
 
@@ -287,6 +294,7 @@ class _Run:
         self._payments = _Backlog(load(costs.online_payment), payments_per_s, situation.hold_s)
         mail = load(Cost(decider_s=costs.mail_s))
         if setup.has_notice_process:
+            # Mails then cost the decider nothing, but their own process limits their rate.
             mails_per_s = min(mails_per_s, 1 / max(_EPSILON, mail.pop(Resource.DECIDER)))
         self._mails = _Backlog(mail, mails_per_s, limits.PLAN_MAIL_WAIT_S, setup.mail_budget)
         self._mail_delay_s = 0.0 if setup.is_cluster else setup.mail_delay_s
@@ -297,6 +305,7 @@ class _Run:
         self._free_orders = situation.seats / situation.seats_per_order
         self._free_waitlist = float(situation.waitlist)
         self._arrived = self._people_in_form = self._polling = 0.0
+        # Estimate the duration generously, to choose a tick length that keeps the number of ticks bounded.
         serving_s = situation.people * sum(max(load.values()) for load in self._loads.values())
         longest_s = situation.arrival.within_s + situation.typing_s + serving_s
         self._outcome = Outcome(step_s=max(1, math.ceil(longest_s / limits.PLAN_STEPS)))
@@ -374,6 +383,7 @@ class _Run:
             _spend(used, self._loads[request], served)
             self._advance(Group(request, served, group.due_s), self._start_s + max(used.values()))
         self._rush_duration_s = self._rush_duration_s + self._tick_s if self._queue else 0.0
+        # Release the delayed mails if the queue is empty, or if the rush has outlasted the longest delay.
         if not 0 < self._rush_duration_s < self._mail_delay_s:
             for accepted, accepted_s in self._delayed_mails:
                 self._mails.add(accepted, self._start_s, max(self._start_s, accepted_s))
@@ -418,6 +428,7 @@ class _Run:
         elif request is Request.TICKET:
             self._record_answer(group, now_s)
         elif request is not Request.LAST_RELOAD:
+            # All remaining requests tell the visitor that the event is sold out.
             self._people_in_form -= people if request is Request.REFUSED_ORDER else 0
             self._record_answer(group, now_s)
             impatient = people if request is Request.SOLD_OUT_RELOAD else people * reloads

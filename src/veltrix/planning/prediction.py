@@ -38,7 +38,9 @@ _EXTRAPOLATION_MARGIN: Final = 0.05
 _MEMORY_ERROR: Final = 0.2
 _WIDE_RANGE_THRESHOLD: Final = MAX_SLOWDOWN - 1 + _EXTRAPOLATION_MARGIN
 """The relative deviation from the likely time beyond which a range is reported as wide."""
+# The least distance from the likely time to the upper end of its range.
 _RESOLUTION_S: Final = 0.5
+# Shorter waits, and smaller differences between waits, are ignored.
 _NOTICEABLE_S: Final = 1.0
 _CHANGES_MAX: Final = 3
 _MIN_GAIN_SHARE: Final = 0.1
@@ -47,6 +49,7 @@ _MIN_GAIN_S: Final = 2.0
 _MIN_MAIL_GAIN_S: Final = 60.0
 _GIB: Final = 2**30
 _OVER_A_DAY: Final = Arrival(limits.DAY_MS / 1000)
+# The change that directly addresses each kind of overload (`Trouble`).
 _REMEDIES: Final = {
     TroubleKind.MEMORY: ChangeKind.MEMORY,
     TroubleKind.PAYMENTS: ChangeKind.PAY_LATER,
@@ -90,6 +93,7 @@ def predict(situation: Situation, calibration: Calibration, setup: Setup | None 
         all_answered_s=all_s,
         longest_wait_s=wait_s,
         total_wait_s=_range(fast.total_wait_s, likely.total_wait_s, slow.total_wait_s),
+        # The earliest stage (answer, payment, mail) that accounts for nearly the whole wait.
         waits_for=next(
             stage for stage in WaitKind if likely.waits_s[stage] + _NOTICEABLE_S > likely.total_wait_s
         ),
@@ -100,6 +104,7 @@ def predict(situation: Situation, calibration: Calibration, setup: Setup | None 
         orders=round(likely.seated + likely.waitlisted),
         paid_s=paid_s,
         mailed_s=mailed_s,
+        # What a crash at the peak would mean: the people waiting, and the pause for a process and a node.
         failure=Failure(
             round(likely.peak),
             calibration.recovery.process_s if setup.is_cluster else costs.restart_s,
@@ -117,6 +122,7 @@ def predict(situation: Situation, calibration: Calibration, setup: Setup | None 
 def busiest(busy: dict[Resource, float]) -> Resource:
     """Return the bottleneck, given each resource's busy share."""
     resource = max(busy, key=lambda resource: busy[resource])
+    # TLS runs on the same cores. It is named as the cause if it takes over half of their busy time.
     is_tls = resource is Resource.CORES and busy.get(Resource.TLS, 0.0) > busy[resource] / 2
     return Resource.TLS if is_tls else resource
 
@@ -128,6 +134,7 @@ def with_cores(setup: Setup, cores: int) -> Setup:
 
 
 def _is_extrapolated(setup: Setup, measured: Setup) -> bool:
+    """Whether the setup differs from the measured one. Clusters always do: they are never calibrated."""
     return setup.is_cluster or (setup.cores, setup.http_processes) != (
         measured.cores,
         measured.http_processes,
@@ -135,14 +142,19 @@ def _is_extrapolated(setup: Setup, measured: Setup) -> bool:
 
 
 def _run(situation: Situation, setup: Setup, calibration: Calibration) -> _Runs:
+    """Simulate the sale at three speeds. It fails if all are overloaded, and is close if only some are."""
     costs = calibration.costs
     margin = _EXTRAPOLATION_MARGIN if _is_extrapolated(setup, calibration.setup) else 0.0
     slowdowns = (MIN_SLOWDOWN - margin, 1, MAX_SLOWDOWN + margin)
-    error = _MEMORY_ERROR + margin
+    memory_error = _MEMORY_ERROR + margin
     fast, likely, slow = outcomes = [simulate(situation, setup, costs, factor) for factor in slowdowns]
-    runs = list(zip(outcomes, (1 - error, 1, 1 + error), strict=True))
-    memory = [_memory_bytes(run, setup, costs) * factor for run, factor in runs]
-    troubles = [_find_overload(situation, setup, costs, run, factor, error) for run, factor in runs]
+    # The best case is fast and needs little memory, and the worst case is slow and needs much.
+    outcomes_with_factors = list(zip(outcomes, (1 - memory_error, 1, 1 + memory_error), strict=True))
+    memory = [_memory_bytes(run, setup, costs) * factor for run, factor in outcomes_with_factors]
+    troubles = [
+        _find_overload(situation, setup, costs, run, factor, memory_error)
+        for run, factor in outcomes_with_factors
+    ]
     verdict = Verdict.HOLDS
     if any(troubles):
         verdict = Verdict.FAILS if all(troubles) else Verdict.CLOSE
@@ -183,6 +195,7 @@ def _connections(setup: Setup) -> int:
 
 
 def _turned_away(outcome: Outcome, setup: Setup) -> int:
+    """Return how many people exceed the connection limit at the peak."""
     return max(0, round(outcome.peak) - _connections(setup))
 
 
@@ -202,7 +215,11 @@ def _find_overload(
     memory_factor: float,
     relative_error: float,
 ) -> Trouble | None:
-    """Return the first overload of a run that needs `memory_factor` times the measured memory, if any."""
+    """Return the first overload of a run that needs `memory_factor` times the measured memory, if any.
+
+    The result has the share of people affected, and how many the installation could serve. Multiplying that
+    capacity by `memory_factor` moves a best or worst case back towards the likely one.
+    """
     if _memory_bytes(outcome, setup, costs) * memory_factor > setup.memory_bytes:
         capacity = (
             max(0, setup.memory_bytes / memory_factor - _idle_bytes(setup, costs)) / costs.connection_bytes
@@ -242,6 +259,7 @@ def _suggest_changes(
             before_s = baseline.likely.mailed_s or 0.0
             after_s = alternative.likely.mailed_s or 0.0
             min_gain_s = _MIN_MAIL_GAIN_S
+        # The remedy and paying later need not shorten the wait for an answer, so they need no minimum gain.
         helps = kind in (remedy, ChangeKind.PAY_LATER) or before_s - after_s >= max(
             min_gain_s, _MIN_GAIN_SHARE * before_s
         )
@@ -268,8 +286,9 @@ def _suggest_changes(
 
 
 def _as_draw_entries(situation: Situation) -> Situation:
-    """Model a draw as a sale with only a waitlist, because the costs are similar: two decisions, a mail,
-    and no payment.
+    """Model a ticket lottery (draw) as a sale with only a waitlist.
+
+    An entry costs about as much as a waitlisted order: two commands, a mail, and no payment.
     """
     payment = Payment.LATER if situation.payment is Payment.ONLINE else situation.payment
     entries = min(situation.people, limits.DRAW_ENTRIES_MAX * situation.events)
@@ -307,12 +326,13 @@ def _alternatives(
         yield ChangeKind.PAY_LATER, None, setup
     if setup.mails_per_s or setup.mail_budget:
         mails = baseline.slow.seated + baseline.slow.waitlisted
+        # Try ten times the limit, or enough to send all mails in half the time that counts as slow.
         per_s = math.ceil(max(10 * setup.mails_per_s, 2 * mails / limits.PLAN_SLOW_S))
         yield ChangeKind.MAIL_LIMIT, per_s, replace(setup, mails_per_s=per_s, mail_budget=UNLIMITED)
     if setup.http_processes != (processes := min(max(1, 2 * setup.http_processes), setup.cores)):
         yield ChangeKind.PROCESSES, processes, replace(setup, http_processes=processes)
     if not baseline.slow.has_queue:
-        return
+        return  # the remaining changes only shorten a queue of requests
     if setup.tls is Tls.RSA:
         yield ChangeKind.ECDSA, None, replace(setup, tls=Tls.ECDSA)
     if setup.tls is not Tls.NONE:

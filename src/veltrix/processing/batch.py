@@ -1,9 +1,14 @@
-"""Decides a batch of commands from the log and collects the results in one transaction, without I/O.
+"""Decides (accepts or refuses) a batch of commands and collects the results in one transaction, without I/O.
 
-Deciding a command applies the versioned business rules to the partition's in-memory state. It yields a
-decision (the outcome) and facts (the state changes), which the caller commits to the ledger, the main
-database. A record whose decision raises an exception is quarantined: it is refused, so that later records can
-proceed. The processor, the audit and the simulator use this module.
+Commands wait as records in a partition of the log. For each batch, the processor calls:
+
+1. `read_entries`, which decodes the records.
+2. `needs_of` and `merge`, to load the missing data from the ledger (the database) into the in-memory state.
+3. `decide_batch`, which yields a decision for each command, and facts that record what it changed.
+4. `forget_touched`, which frees memory after the commit.
+
+If deciding a record keeps raising an exception, the processor passes it in again as `quarantined`. The record
+is then refused, so that later ones can proceed. The audit and the simulator use the same functions.
 """
 
 from __future__ import annotations
@@ -45,8 +50,7 @@ _ENVIRONMENT_ERRORS: Final = (MemoryError, OSError, ZoneInfoNotFoundError)
 
 
 class Poisoned(Exception):
-    """Deciding the record at `index` raised an exception. The state may be inconsistent and must be
-    discarded."""
+    """Deciding the record at `index` raised an exception. The state may be corrupt and must be discarded."""
 
     def __init__(self, index: int, cause: Exception) -> None:
         super().__init__(f"{type(cause).__name__}: {cause}")
@@ -63,9 +67,7 @@ class Entry:
 
 @dataclass(slots=True)
 class Continuation:
-    """An event whose waitlist promotions or ticket draw need a further command after the decision at
-    `offset`.
-    """
+    """An event whose waitlist promotions or ticket draw need another command after the one at `offset`."""
 
     organizer: str
     event: str
@@ -78,6 +80,7 @@ class Outcome:
 
     changes: Changes
     replies: dict[str, list[Reply]]
+    """The answers to waiting requests, by the address of the process that sent the commands."""
     continuations: list[Continuation]
 
 
@@ -199,11 +202,13 @@ def decide_batch(
                 )
             )
         if record.reply_to:
+            # The reply has the command's direct result, but no side effects such as waitlist promotions.
             own_fact = None if decision.own_seq is None else facts[decision.own_seq - next_seq]
             replies.setdefault(record.reply_to, []).append(Reply(decision, own_fact))
         if judgement.needs_continuation:
             continuations[decision.event] = Continuation(decision.organizer, decision.event, record.offset)
         elif continuations and decision.kind == _CONTINUE and decision.outcome is Decided.ACCEPTED:
+            # A follow-up command later in this batch has finished the event's work.
             continuations.pop(decision.event, None)
     last_hash = record_hash(entries[-1].record.value)
     changes = collect_changes(state, term, old_offset, last_hash, decisions, facts)
@@ -236,10 +241,9 @@ def collect_changes(
 
 
 def quarantine_reasons(reason: str) -> tuple[str, str]:
-    """Return the two quarantine reasons to try: the plain reason, then a variant that drops the record's long
-    texts.
+    """Return the reasons with which to try a quarantine: the plain one, then one that drops long texts.
 
-    The ledger stores the reason, so a replay makes the same decision.
+    The instruction to drop them is part of the stored reason, so that a replay makes the same decision.
     """
     storable = "".join(char if char.isprintable() else " " for char in reason)
     return storable[: limits.DETAIL_MAX_CHARS], (WITHOUT_TEXTS + storable)[: limits.DETAIL_MAX_CHARS]
@@ -259,10 +263,10 @@ def forget_touched(state: PartitionState, max_events: int) -> None:
         event.people.clear()
         event.seat_owners.clear()
         while event.touched:
-            key = event.touched.pop()
-            loaded_registration = event.registrations.get(key)
+            registration_id = event.touched.pop()
+            loaded_registration = event.registrations.get(registration_id)
             if loaded_registration is None or not stays_loaded(loaded_registration):
-                event.registrations.pop(key, None)
+                event.registrations.pop(registration_id, None)
     while len(state.events) > max_events:
         del state.events[next(iter(state.events))]
 
@@ -289,10 +293,7 @@ def _decide_entry(state: PartitionState, entry: Entry, quarantined: Mapping[int,
 
 
 def _describe_rules_downgrade(state: PartitionState, envelope: Envelope) -> str:
-    """Return an error text if the command asks for older rules, else "".
-
-    The ticker never sends such a command.
-    """
+    """Return an error text if the command asks for older business rules, which is never valid; else ""."""
     body = envelope.body
     if isinstance(body, AdoptRules) and body.version < state.rules_version:
         return f"rules version {body.version} is older than {state.rules_version}, which is in use"
@@ -302,7 +303,7 @@ def _describe_rules_downgrade(state: PartitionState, envelope: Envelope) -> str:
 def _drop_long_texts(judgement: Judgement) -> Judgement:
     """Clear the decision's fields that are too long for the ledger.
 
-    The others stay, because they are needed to find people's keys.
+    The others stay, because an erasure uses them to find the keys that encrypt a person's data.
     """
     decision = judgement.decision
     max_chars = limits.COMMAND_TEXT_MAX_CHARS
@@ -320,8 +321,10 @@ def _drop_long_texts(judgement: Judgement) -> Judgement:
 
 
 def _classify_error(error: Exception, state: PartitionState, entry: Entry, index: int) -> Exception:
-    """Return the exception to raise, depending on whether the record, this machine or this release caused
-    the error.
+    """Return the exception to raise, depending on whether the machine, the release or the record is at fault.
+
+    If the rules in force are unknown, this release is too old and must stop. If a record merely asks for
+    unknown rules, only that record is quarantined.
     """
     if isinstance(error, _ENVIRONMENT_ERRORS):
         return Unavailable(f"this machine cannot decide now: {type(error).__name__}: {error}")
@@ -331,9 +334,7 @@ def _classify_error(error: Exception, state: PartitionState, entry: Entry, index
 
 
 def _asks_for_rules(state: PartitionState, entry: Entry) -> bool:
-    """Return whether the record requests a rules upgrade while the partition's current rules are
-    supported.
-    """
+    """Whether the record requests a rules upgrade while the partition's current rules are supported."""
     adopts = isinstance(entry.decoded, Envelope) and isinstance(entry.decoded.body, AdoptRules)
     return adopts and state.rules_version in RULES
 
@@ -343,7 +344,7 @@ def _collect_changed_rows(changes: Changes, changed: dict[str, EventState]) -> N
     for event_id, event in changed.items():
         changes.events.append(EventRow(event.event, event.next_seat, dict(event.code_uses)))
         for key, pool in event.pools.items():
-            # A pool is a shared capacity. The pools of time slots are written only if they changed.
+            # A pool is a capacity. Each time slot has one, so of those many only the changed are written.
             if pool.written != (pool.capacity, pool.taken) or not is_slot_key(key):
                 pool.written = pool.capacity, pool.taken
                 changes.pools.append(PoolRow(event_id, key, pool.capacity, pool.taken))

@@ -1,9 +1,14 @@
 """The processing loop of one log partition: read commands, decide them, commit the results and reply.
 
-Decisions and facts (the resulting state changes) are committed to the ledger, the main database, and the
-relay then publishes the facts. The process owns the partition through a grant, whose term is a fencing token:
-the ledger rejects writes with an older term. A record that keeps failing is quarantined, which means refused,
-so that later records can proceed.
+Each batch is accepted or refused against an in-memory state. One transaction then stores its facts (state
+changes) in the ledger, the main database, and advances the partition's head: the offset of the next record to
+read. The relay publishes the facts afterwards.
+
+After a failed batch, `_take_over` discards the state and restarts from the stored head. The batch is narrowed
+down to the failing record, which is quarantined (refused), so that later records can proceed.
+
+The process owns the partition through a grant. Its term is a fencing token: once a new owner has stored a
+higher term, the ledger rejects this process's writes with `Fenced`.
 """
 
 from __future__ import annotations
@@ -111,6 +116,7 @@ class Processor:
             if len(records) >= min(limits.TURN_BATCH, self.batch_max):
                 await self._handle(records)
             elif records:
+                # Small batches take turns, so that they grow while waiting and need fewer commits.
                 async with self.turns.take() as has_waited:
                     # More records may have arrived during the wait, so read again.
                     await self._handle((await self._read() or records) if has_waited else records)
@@ -131,7 +137,7 @@ class Processor:
             self._read_task = None
 
     async def _take_over(self) -> None:
-        """Fence older owners, check that log and ledger belong together, start from the ledger's offset."""
+        """Fence older owners, check that log and ledger match, and reset the state to the stored head."""
         identity = self.log.identity
         stored_head = await self.ledger.head(self.partition)
         if stored_head is not None and stored_head.rules_version not in RULES:
@@ -170,9 +176,7 @@ class Processor:
             )
 
     def _check_identity(self, head: PartitionHead) -> None:
-        """Raise `Mismatch` with recovery instructions if the ledger is being moved or belongs to another
-        log.
-        """
+        """Raise `Mismatch`, with instructions, if the ledger is being moved or belongs to another log."""
         if head.topic_id.startswith(MOVING_TOPIC_PREFIX):
             raise Mismatch(
                 "a deployment is on its way into this cluster and not whole yet. Let `veltrix move` end, or "
@@ -201,6 +205,7 @@ class Processor:
             )
 
     async def _check_log(self, head: PartitionHead) -> None:
+        """Raise unless the log still has the record that the ledger decided last, with the same content."""
         low, high = await self.log.bounds(self.partition)
         if not low <= head.next_offset <= high:
             # `sometimes` marks a branch that simulations should reach.
@@ -245,6 +250,7 @@ class Processor:
                 self._unknown_commit_offset == offset
             ):  # twice for the same record: pause, and count as a failure
                 raise Unavailable(f"the commit of record {offset} fails: {unknown}") from unknown
+            # The stored head shows whether the commit succeeded, so restarting from it is right either way.
             self._unknown_commit_offset = offset
             await self._take_over()
         except Poisoned as poisoned:
@@ -285,7 +291,11 @@ class Processor:
         return is_new
 
     async def _isolate(self, entries: Sequence[Entry], index: int) -> None:
-        """Handle the records before `index` first. Then retry the failing one alone, and quarantine it."""
+        """Narrow a failed batch down to the suspect record at `index`.
+
+        If record 3 of 10 failed, only 0 to 2 are handled now, and `run` then reads a batch that starts with
+        record 3. A first record is retried alone, and quarantined if it fails again.
+        """
         await self._take_over()
         if index > 0:
             await self._handle([entry.record for entry in entries[:index]])
@@ -351,6 +361,7 @@ class Processor:
         for decision in changes.decisions:
             self.metrics.decided(decision.kind, decision.outcome, decision.refusal or "", decision.event)
             if decision.refusal is Refusal.VERSION_CONFLICT:
+                # The refused change may hold a copy of personal data that was erased meanwhile.
                 self.relay.schedule_key_destruction(decision)
 
     def _log_refusals(self, entries: Sequence[Entry], outcome: Outcome) -> None:
@@ -380,7 +391,7 @@ class Processor:
             continuation.event,
             ContinuePromotions(),
             Actor.SYSTEM,
-            self.clock.now_ms(),
-            "",
+            stamp_ms=self.clock.now_ms(),
+            fingerprint="",
         )
         await self.log.append(self.partition, Record(encode_command(envelope)))

@@ -1,9 +1,11 @@
-"""Publishes committed facts (state changes) in order and at least once, and destroys erased people's keys.
+"""Publishes committed facts (state changes) in order and at least once, and carries out erasures.
 
-The facts table of the ledger (the main database) is a transactional outbox. The relay's position advances
-only past facts that are published and whose erasures are complete. After an error, the relay rereads the
-ledger from that position. Erasing a person destroys the vault keys of their encrypted data (the `box`
-fields).
+The facts table of the ledger (the main database) is a transactional outbox, ordered by sequence number
+(`seq`). Suppose that facts up to 120 are committed, 110 are published to the feed, and the saved position is
+100. The relay publishes 111 to 120 next. After a crash, it would start again at 101.
+
+Personal data (the `box` fields) is erased by destroying its encryption keys in the vault. The relay does so
+before it publishes the erasure's fact, so a crash cannot skip an erasure.
 """
 
 from __future__ import annotations
@@ -72,8 +74,10 @@ class Relay:
     _saved_at_s: float = 0.0
     _committed_seq: int = 0
     _next_offset: int = 0
+    """The log offset of the next undecided command. It is published too, even without new facts."""
     _published_offset: int = 0
     _buffer: deque[NumberedFact] = field(default_factory=deque)
+    """Unpublished facts, which save a read of the ledger. Dropping them is always safe."""
     _appended_ms: list[int] = field(default_factory=list)
     """When the unpublished commands were appended to the log, for the latency metric."""
     _publish_times: list[tuple[int, int]] = field(default_factory=list)
@@ -109,10 +113,10 @@ class Relay:
         self._wake.set()
 
     def schedule_key_destruction(self, decision: Decision) -> None:
-        """Schedule the destruction of the keys of a change that was refused with a version conflict.
+        """Schedule the destruction of the keys of a change that was refused because it was outdated.
 
-        The change may contain data that was erased since. After a crash, the ticker's sweep of refused
-        requests destroys the keys.
+        The change may contain a copy of data that was erased since. After a crash, the daily sweep of refused
+        requests destroys the keys instead.
         """
         if decision.key_id:
             self._version_conflicts.append(decision)
@@ -162,6 +166,7 @@ class Relay:
                 await asyncio.sleep(delay_s)
 
     async def _wait(self) -> None:
+        """Wait for new work, or until an unsaved position is due to be saved."""
         if self._saved_seq == self._published_seq:
             await self._wake.wait()
         else:
@@ -242,8 +247,10 @@ class Relay:
         _log.info("person_erased", partition=self.partition, offset=numbered.offset, keys=len(keys))
 
     async def _erase_raced_change(self, numbered: NumberedFact) -> None:
-        """Destroy the new key of a change that raced with an erasure, and so re-encrypted the erased
-        person's data.
+        """Destroy the new key of a change that raced with an erasure.
+
+        An edit reads Ann's data, Ann is erased, and then the edit stores her data under a new key. The sign
+        of this race is that all her earlier keys are gone.
         """
         for person, key_id in (_changed_data(numbered.fact), *_former_holders_data(numbered.fact)):
             keys = await self.ledger.keys_of(numbered.fact.event, person, numbered.offset)
@@ -259,6 +266,7 @@ class Relay:
         after = registered_offset(numbered.fact.registration)
         person = (numbered.fact.event, person_hash)
         while page := await self.ledger.erasures(self.partition, after, limits.RELAY_PAGE):
+            # Each erasure is (log offset, event id, person hash). `after` also serves as the page cursor.
             for after, *erased in page:
                 if after >= numbered.offset:
                     return False
@@ -282,7 +290,7 @@ class Relay:
 
 
 def _former_holders_data(fact: Fact) -> list[tuple[str, str]]:
-    """Return the former holders whose data the fact may have encrypted again, with their keys."""
+    """Return (person hash, key id) for the previous ticket holders whose data the fact may re-encrypt."""
     former_holders = fact.registration.former_holders if fact.registration and fact.reason == ERASURE else ()
     return [(former.person, former.box.key_id) for former in former_holders or ()]
 

@@ -1,9 +1,11 @@
-"""The processing service, which competes for log partitions and processes the partitions that it wins.
+"""The processing service, which competes for partitions of the command log and processes those that it wins.
 
-The coordinator grants each partition to one process, under a term that fences off earlier owners. For each
-grant, a `Processor` decides (accepts or refuses) commands and commits the results to the ledger, the main
-database, and a `Relay` publishes the changes. The service may also run the `Ticker`, which schedules
-time-based commands.
+The coordinator grants each partition to one process, under a rising term that fences off earlier owners. For
+each grant, a `Processor` decides (accepts or refuses) commands and commits the results to the ledger, the
+main database, and a `Relay` publishes the changes.
+
+A database outage only interrupts a partition: the owner retries, and after a while releases the grant to let
+others try. A partition has failed if an operator must act, as when its log and ledger do not match.
 """
 
 from __future__ import annotations
@@ -58,13 +60,7 @@ class ProcessingMetrics(ProcessorMetrics, RelayMetrics, TickerMetrics, LagMetric
 
 @dataclass(slots=True)
 class ProcessingService:
-    """Decides every partition that it can acquire.
-
-    `failed` maps the partitions that need an operator to their errors.
-
-    With `ticks`, the service also competes to run the ticker, which can be a separate process instead. The
-    ticker upgrades partitions to `rules_version` at most.
-    """
+    """Decides every partition that it can acquire."""
 
     log: Log
     ledger: Ledger
@@ -77,10 +73,14 @@ class ProcessingService:
     batch_max: int = limits.READ_BATCH_MAX
     tick_interval_s: float = limits.TICK_INTERVAL_S
     ticks: bool = True
+    """Whether to compete for running the `Ticker`, the scheduler, which can be a separate process instead."""
     rules_version: int = NEWEST_RULES
+    """The newest version of the business rules to which the ticker may upgrade partitions."""
     tracer: Tracer = OFF
     failed: dict[int, str] = field(default_factory=dict)
+    """The errors of the partitions that need an operator."""
     _tasks: list[asyncio.Task[None]] = field(default_factory=list)
+    """The ownership loops, indexed by partition."""
     _processors: dict[int, Processor] = field(default_factory=dict)
     _turns: Turns = field(default_factory=Turns)
     _ticker_task: asyncio.Task[None] | None = None
@@ -88,6 +88,7 @@ class ProcessingService:
     _lag_watch: LagWatch | None = None
     _watch_tasks: list[asyncio.Task[None]] = field(default_factory=list)
     _standstill: StandstillWatch = field(init=False)
+    """Detects partitions that are stuck, because they keep failing at the same record."""
     _stopping: asyncio.Event = field(default_factory=asyncio.Event)
     _unavailable: set[int] = field(default_factory=set)
     """The partitions whose last attempt failed because of an external system."""
@@ -225,8 +226,8 @@ class ProcessingService:
                 _log.warning("fenced", partition=partition, error=str(error))
             except (Mismatch, RulesUnknown) as error:
                 self._mark_failed(partition, error)
-                # Retry these two: raising the epoch fixes `TermsBehind`, and `LogBehind` may come from an
-                # isolated former log leader.
+                # Two errors can pass without a restart: an operator can raise a restored coordinator's terms,
+                # and a log may only look short because a cut-off server answered.
                 if not isinstance(error, (TermsBehind, LogBehind)):
                     return
             except PortError as error:
@@ -253,7 +254,7 @@ class ProcessingService:
                     with suppress(PortError):  # a grant that cannot be released expires
                         await self.coordinator.release(grant)
             if self.clock.monotonic_s() - started_s > limits.BACKOFF_MAX_S:
-                delay_s = limits.BACKOFF_MIN_S
+                delay_s = limits.BACKOFF_MIN_S  # the attempt lasted, so this is not a tight failure loop
             await self._unless_stopping(asyncio.sleep(delay_s))
             max_delay_s = limits.BACKOFF_OWNED_S if partition in self._unavailable else limits.BACKOFF_MAX_S
             delay_s = min(delay_s * 2, max_delay_s)
@@ -320,7 +321,8 @@ class ProcessingService:
                 await self._decide(partition, grant, granted_s)
             except Unavailable as error:
                 now_s = self.clock.monotonic_s()
-                # The elapsed time alone proves nothing: an attempt may take long because no server answers.
+                # A new outage begins only if this attempt took the partition over and then ran for a while.
+                # Time alone proves nothing: an attempt may take long because no server answers.
                 had_recovered = self._has_taken(partition) and now_s - started_s > limits.BACKOFF_MAX_S
                 if interrupted_s is None or had_recovered:
                     interrupted_s, delay_s = now_s, limits.BACKOFF_MIN_S
@@ -335,9 +337,7 @@ class ProcessingService:
             delay_s = min(delay_s * 2, limits.BACKOFF_OWNED_S)
 
     def _log_interruption(self, partition: int, error: PortError, is_first_failure: bool) -> None:
-        """Log a warning only for the first failure since the last progress; there are several attempts a
-        second.
-        """
+        """Warn only of the first failure since the last progress, as there are several attempts a second."""
         self._interruption_errors[partition] = str(error)
         if is_first_failure or partition not in self._interrupted:
             self._interrupted.add(partition)
@@ -366,9 +366,10 @@ class ProcessingService:
             task.cancel()
 
     async def _check_term(self, partition: int, grant: Grant) -> None:
-        """Distinguish a restored coordinator from a successor: in both cases the ledger has a newer term.
+        """Raise if the ledger has a newer term than the grant.
 
-        Raises `TermsBehind` for the first, because retrying would never succeed, and `Fenced` for the other.
+        Usually another process has taken over (`Fenced`). But if the coordinator has not reached that term,
+        it was restored from a backup and all its grants are too old: `verify` then raises `TermsBehind`.
         """
         head = await self.ledger.head(partition)
         if head is not None and head.term > grant.term:

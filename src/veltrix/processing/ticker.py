@@ -78,6 +78,7 @@ class Ticker:
     rules_version: int = NEWEST_RULES
     _time_correction: TimeCorrection = field(init=False)
     _outage: LastOutage = field(init=False)
+    """The latest outage. Holds that ran out during it are extended once, as their buyers could not act."""
     _swept_day: int = -1
     """The day, counted from the epoch, on which the keys of refused requests were last destroyed."""
     _swept_offsets: dict[int, int] = field(default_factory=dict)
@@ -177,14 +178,14 @@ class Ticker:
         return appended
 
     async def _find_due(self, partition: int, now_ms: int) -> list[DueItem]:
-        rules = self._rules.get(partition, 0)
+        rules_version = self._rules.get(partition, 0)
         # Ask only for the kinds of work that the partition's rules version supports.
         due_items = await self.ledger.due(
             partition,
             now_ms,
             limits.DUE_PER_TICK,
-            reminders=rules >= Since.REMINDERS,
-            outlasting=rules >= Since.HOLDS_END_WITH_EVENT,
+            reminders=rules_version >= Since.REMINDERS,
+            outlasting=rules_version >= Since.HOLDS_END_WITH_EVENT,  # holds that outlast their event
         )
         if not due_items:  # avoids reading the log when nothing is due
             return []
@@ -202,8 +203,8 @@ class Ticker:
 
     async def _request_rules_upgrade(self, partition: int, newest: int, now_ms: int) -> None:
         """Append a command that upgrades a partition to these rules, unless it already uses them."""
-        # If `newest` has dropped, an older process may have quarantined the last upgrade command. Forget that
-        # request, so that it is sent again later.
+        # `newest` drops when a process of an older release joins, which may have refused the last upgrade
+        # command. Forget that request, so that it is sent again once that process is gone.
         self._requested_rules[partition] = min(self._requested_rules.get(partition, 1), newest)
         if self._rules.get(partition, 0) >= newest:
             return
@@ -212,19 +213,28 @@ class Ticker:
         if rules >= newest or self._requested_rules[partition] >= newest:
             return
         name = f"{partition}/{newest}/{now_ms // 1000}"
-        # The command concerns the whole partition, so its organizer and event are empty.
+        # The id hashes organizer, route, event, sender and a unique name. The command concerns the whole
+        # partition, so its organizer and event are empty.
         identity = command_id(["", "adopt", "", "system", name])
-        envelope = Envelope(identity, "", "", AdoptRules(newest), Actor.SYSTEM, now_ms, "")
+        envelope = Envelope(
+            identity,
+            organizer="",
+            event="",
+            body=AdoptRules(newest),
+            actor=Actor.SYSTEM,
+            stamp_ms=now_ms,
+            fingerprint="",
+        )
         await self.log.append(partition, Record(encode_command(envelope)))
         self._requested_rules[partition] = newest
 
     async def _is_lagging(self, head: PartitionHead) -> bool:
-        """Return whether many commands are undecided. One of them may confirm a hold before it expires."""
+        """Whether many commands wait beyond the processed position `head`. One of them may confirm a hold."""
         _, end_offset = await self.log.bounds(head.partition)
         return end_offset - head.next_offset > limits.TICK_LAG_MAX
 
     async def _sweep_keys(self, now_ms: int) -> None:
-        """Destroy the keys of refused requests, once the refusals are old enough."""
+        """Erase the personal data of old refused requests, by destroying its encryption keys."""
         before_ms = now_ms - self.refused_keys_days * limits.DAY_MS
         for partition in range(self.log.identity.partitions):
             offset = self._swept_offsets.get(partition, -1)
@@ -251,7 +261,7 @@ def _build_command(due: DueItem, now_ms: int, *, extend: bool) -> Envelope:
         body = ExtendHold(due.registration, limits.OUTAGE_HOLD_S)
         route = "extend"
         name = due.registration
-    elif due.hold_number:
+    elif due.hold_number:  # a registration's holds are numbered from 1
         body = ExpireHold(due.registration, due.hold_number)
         route = "expire"
         name = f"{due.registration}/{due.hold_number}"
@@ -259,6 +269,7 @@ def _build_command(due: DueItem, now_ms: int, *, extend: bool) -> Envelope:
         body = EndEvent()
         route = "end"
         name = str(due.due_ms)
-    # The id includes the current second, so a later round can retry if log time lags behind the clock.
+    # Commands are judged by the log's time, which may lag behind this clock, so one may come too early. The
+    # current second gives the next attempt a new id, which is not dropped as a duplicate.
     identity = command_id([due.organizer, route, due.event, "system", f"{name}/{now_ms // 1000}"])
-    return Envelope(identity, due.organizer, due.event, body, Actor.SYSTEM, now_ms, "")
+    return Envelope(identity, due.organizer, due.event, body, Actor.SYSTEM, now_ms, fingerprint="")

@@ -1,11 +1,12 @@
-"""Corrects log time, the timestamp of decisions, after a clock was wrong.
+"""Corrects log time, the clock by which commands are decided, after a machine's clock was wrong.
 
-Log time follows the clocks of the log and of the senders of commands, and never decreases by itself. So after
-a fast clock is fixed, a command must set log time back. `domain/decider.py` decides that command by comparing
-three clocks: the command log's, the ledger's (the database's) and the sender's.
+Log time follows the timestamps of commands, and never decreases by itself. Suppose that a clock shows 13:00
+at noon and is then fixed. Log time would stand at 13:00 for an hour, and seats reserved for 15 minutes (a
+hold) would stay reserved until 13:15. The scheduler's `check` notices this, and appends a `CorrectTime`
+command and a `CorrectHold` for each such hold.
 
-For example, a seat reserved for 15 minutes while log time was an hour ahead would stay reserved for up to 75
-minutes after the correction. So the deadlines of such reservations (holds) are corrected too.
+This process's own clock may be the wrong one. So `domain/decider.py` compares it with the clocks of the log
+and of the ledger (the database), which can overrule the correction.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ class TimeMetrics(Protocol):
 
 @dataclass(slots=True)
 class _CorrectionState:
-    """The correction state of one partition. A hold is a seat reservation with a deadline in log time."""
+    """What one partition's check remembers for the next."""
 
     next_check_s: float = 0.0
     """The monotonic time of the next check."""
@@ -49,8 +50,9 @@ class _CorrectionState:
     requested_time_ms: int | None = None
     """The time that the pending correction requests."""
     ahead_ms: int | None = 0
-    """How far log time was ahead when holds were created: 0 if unknown, as at startup, and None if no
-    holds need correcting.
+    """The error by which holds must still be corrected, or None if no holds are left to correct.
+
+    It starts as 0, "unknown", because a previous process may have stopped in the middle of a correction.
     """
     is_log_clock_slow: bool = False
     """Whether the log's clock is slow, so that log time does not advance by itself."""
@@ -119,28 +121,29 @@ class TimeCorrection:
         if self._was_overruled(state, head):
             state.next_check_s = now_s + limits.CLOCK_RETRY_S
             return 0
-        appended = 0
+        command_count = 0
         ahead_ms = head.log_time_ms - self.clock.now_ms()
         if ahead_ms > limits.TIME_BACK_MIN_MS or await self._is_stuck(state, head):
             await self._correct(partition, state, ahead_ms)
-            appended = 1
+            command_count = 1
         state.next_offset = head.next_offset
         if state.ahead_ms is not None:
-            holds = await self._correct_holds(partition, state, state.ahead_ms)
-            appended += holds
-            if appended and not state.is_log_clock_slow:
+            hold_count = await self._correct_holds(partition, state, state.ahead_ms)
+            command_count += hold_count
+            # Holds are corrected a page at a time, so check again at once until nothing is left. With a slow
+            # log clock, every check appends a command, and that loop would never end.
+            if command_count and not state.is_log_clock_slow:
                 state.next_check_s = now_s
             else:
                 state.ahead_ms = None
-        return appended
+        return command_count
 
     def _was_overruled(self, state: _CorrectionState, head: PartitionHead) -> bool:
-        """Return whether the log's and the ledger's clocks outvoted the last correction, so this process's
-        clock is wrong.
-        """
+        """Whether the other clocks outvoted the last correction, which means that our own clock is wrong."""
         requested_ms, state.requested_time_ms = state.requested_time_ms, None
         if requested_ms is None:
             return False
+        # After an accepted correction, log time lies between the requested time and now, within a tolerance.
         latest_ms = self.clock.now_ms() + limits.TIME_BACK_MIN_MS
         if requested_ms - limits.TIME_BACK_MIN_MS <= head.log_time_ms <= latest_ms:
             return False
@@ -149,8 +152,9 @@ class TimeCorrection:
         return True
 
     async def _is_stuck(self, state: _CorrectionState, head: PartitionHead) -> bool:
-        """Return whether log time stands still although commands are decided: the log's clock is behind, or
-        the sender's."""
+        """Whether log time stands still despite new commands, because the log's or a sender's clock is
+        slow.
+        """
         if state.is_log_clock_slow:
             return True
         has_new_decisions = 0 <= state.next_offset < head.next_offset
@@ -181,15 +185,15 @@ class TimeCorrection:
         body = CorrectTime(await self.ledger.now_ms())
         # The command concerns the whole partition, so its organizer and event are empty.
         identity = command_id(["", "correct", "", "system", f"{partition}/{now_ms}"])
-        envelope = Envelope(identity, "", "", body, Actor.SYSTEM, now_ms, "")
+        envelope = Envelope(
+            identity, organizer="", event="", body=body, actor=Actor.SYSTEM, stamp_ms=now_ms, fingerprint=""
+        )
         appended = await self.log.append(partition, Record(encode_command(envelope)))
         self.metrics.time_corrected()
         return appended
 
     async def _correct_holds(self, partition: int, state: _CorrectionState, ahead_ms: int) -> int:
-        """Append corrections for holds whose creation time now lies in the future, and return their
-        number.
-        """
+        """Append corrections for the holds that seem to be created in the future, and return their number."""
         now_ms = self.clock.now_ms()
         after_ms = now_ms + limits.TIME_BACK_MIN_MS
         records: list[Record] = []
@@ -201,8 +205,8 @@ class TimeCorrection:
                 hold.event,
                 CorrectHold(hold.registration, hold.hold_number, ahead_ms),
                 Actor.SYSTEM,
-                now_ms,
-                "",
+                stamp_ms=now_ms,
+                fingerprint="",
             )
             records.append(Record(encode_command(envelope)))
         appended = await asyncio.gather(*(self.log.append(partition, record) for record in records))

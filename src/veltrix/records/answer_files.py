@@ -1,7 +1,11 @@
 """Stores files uploaded as answers to form questions, within a quota for each organizer.
 
-A file is unused until `answer_files/cleanup.py` has found it in a registration. Anybody can upload, so unused
-files have a smaller quota, of which one network gets only a part.
+1. `save` stores an upload under a token, `upload_…`, which the visitor then submits with the form.
+2. `attach` turns the token into the stored answer, `filekey_…`, which yields the file's id and secret key.
+3. `answer_files/cleanup.py` later finds the file in a registration and counts it as used, or deletes it.
+
+Clients see the answer only in a displayed form without the secret, `file_…`. Anybody can upload, so files
+that are not yet used have a smaller quota, of which one IP network gets only a part.
 """
 
 from __future__ import annotations
@@ -63,6 +67,8 @@ class _Answers(Protocol):
 
 
 class _Body(_Answers, Protocol):
+    """A request body with answers for the whole registration, and for each ticket (`seats`)."""
+
     @property
     def seats(self) -> Sequence[_Answers]: ...
 
@@ -86,6 +92,7 @@ class AnswerFileStore:
         size = max(len(content), part_bytes)
 
         def reserve(usage: _Usage | None) -> _Usage | None:
+            """Return the usage with this file added, or None (no write) if it is already counted."""
             usage = usage or _Usage()
             if file in usage.unused:
                 return None
@@ -100,7 +107,7 @@ class AnswerFileStore:
             self.records.new(organizer, file, AnswerFile(size, now_ms), now_ms, due_ms=due_ms)
         )
         if record is not None and record.value.commands:
-            return
+            return  # a repeated upload of a file that is already attached
         try:
             await self._usage.update(organizer, _USAGE_ID, reserve, now_ms)
         except Problem:
@@ -137,13 +144,13 @@ class AnswerFileStore:
         return await self.records.get(organizer, file_id(answer)) is not None
 
     async def verify_restored(self, organizer: str, answer: str, registration: str) -> bool:
-        """Return whether a registration's file can be decrypted. Otherwise it counts as missing from now
-        on."""
+        """After a restore from backup, return whether a registration's file is readable; delete it if not."""
         if (record := await self.records.get(organizer, file_id(answer))) is None:
             return False
         if await self.read(organizer, answer) is None:
             await self.delete(record)
             return False
+        # The restored record may predate the file's use. Note the use, so that the cleanup keeps the file.
         if not record.value.commands:
             await self.records.change(
                 record, msgspec.structs.replace(record.value, registrations=[registration])
@@ -151,12 +158,10 @@ class AnswerFileStore:
         return True
 
     async def attach(self, event: Event, command: str, body: B, own: Iterable[str] = ()) -> B:
-        """Mark the body's files as used by a command, and return a copy with stored answers instead of upload
-        tokens.
+        """Mark the body's files as used by a command, and return a copy with their stored answers.
 
-        `own` lists the sender's existing file answers, which may be resubmitted in their displayed form.
-        Rebookings and pass visits submit stored answers, which never leave the server. Raises `Problem` for
-        an unusable file.
+        An answer may be an upload token, the displayed form of one of the sender's existing answers (`own`),
+        or a stored answer that the server itself resubmits. Raises `Problem` for an unusable file.
         """
         body = deepcopy(body)
         faults = []
@@ -215,6 +220,8 @@ class AnswerFileStore:
         had_content = await self._ports.documents.forget(organizer, record.id)
 
         def release(usage: _Usage | None) -> _Usage | None:
+            # A file that is not among the unused ones was counted as used. Requiring content keeps a repeated
+            # deletion from subtracting its size twice.
             if usage is not None and usage.unused.pop(record.id, None) is None and had_content:
                 usage.used_bytes -= record.value.counted_bytes
             return usage

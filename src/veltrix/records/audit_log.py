@@ -1,7 +1,8 @@
 """The audit log: records every successful change that an API key or a console member makes.
 
-It wraps the operations' handlers, and extracts ids from their response bodies. Requests do not wait for it:
-changes are buffered and stored in batches a moment later.
+Handlers are wrapped, so they need not report their changes. The changed object (the target) is taken from the
+request's path. If the path has none, as when an object is created, the first id in the JSON response is used.
+Requests do not wait for the log: changes are buffered and stored in batches a moment later.
 """
 
 from __future__ import annotations
@@ -67,10 +68,11 @@ _UNAUDITED_OPERATIONS: Final = (
 """Operations that change nothing for others, or that add their own entries. Drafts are saved while the user
 types."""
 _HEAD_BYTES: Final = 2_000
-"""How much of the start of a response body is searched for ids; `_TAIL_BYTES` is for its end."""
+"""Only the start and the end of a response are buffered. That is not valid JSON, hence the patterns below."""
 _TAIL_BYTES: Final = 300
 _ID: Final = re.compile(rb'"(?:id|registration)":"([a-z]{2,4}_[0-9a-f]{32})"')
 _EVENT: Final = re.compile(rb'"event":"(evt_[0-9a-f]{32})"')
+# The position, in the command log, of the command that made the change.
 _DECISION: Final = re.compile(rb'"decision":\{"partition":(\d+),"offset":(\d+)')
 _UNDECIDED: Final = b'{"status":"undecided"'
 
@@ -96,9 +98,13 @@ class _PendingChange:
     """A change that is not stored yet. `body` has the beginning and the end of the response body."""
 
     number: int
+    """A counter that orders this process's changes, and keeps a record's id the same if a write is
+    retried.
+    """
     operation: str
     organizer: str
     by: str
+    """The id of the API key or member."""
     at_ms: int
     target: str
     event: str
@@ -118,8 +124,7 @@ class AuditLog:
         self._dropped_count = 0
 
     def wrap_operation(self, operation: Operation) -> Operation:
-        """Return the operation with a handler that records its successful calls; unchanged if it needs no
-        audit."""
+        """Return the operation with a handler that records successful calls, if it needs an audit."""
         is_write = operation.scope not in (None, Scope.READ) and not operation.page
         if operation.method == "GET" or not is_write or operation.name in _UNAUDITED_OPERATIONS:
             return operation
@@ -127,7 +132,7 @@ class AuditLog:
 
         async def recorded(request: HttpRequest) -> Sendable:
             response = await handler(request)
-            # Some handlers use a link instead of the key.
+            # A handler clears `request.key` if a registrant's secret link authorized the request instead.
             if request.key is not None and response.status < 300 and not request.is_dry_run:
                 self._add_from_response(request, operation.name, response)
             return response
@@ -153,7 +158,7 @@ class AuditLog:
         body = b""
         if isinstance(response, HttpResponse):
             if REPLAYED in response.headers:
-                return
+                return  # a retry, which changed nothing
             body = response.body[:_HEAD_BYTES] + response.body[_HEAD_BYTES:][-_TAIL_BYTES:]
         target = "/".join(request.params[name] for name in _TARGET_PARAMS if name in request.params)
         self.add(operation, request.organizer_key, target, request.params.get("event", ""), body)
@@ -191,7 +196,7 @@ class AuditLog:
         target, event, operation = change.target, change.event, change.operation
         if not target and (match := _ID.search(change.body)):
             target = match.group(1).decode()
-        if target.startswith(EVENT):
+        if target.startswith(EVENT):  # an id's prefix shows its type, and events have their own field
             target, event = "", target
         if not event and (match := _EVENT.search(change.body)):
             event = match.group(1).decode()
@@ -199,6 +204,7 @@ class AuditLog:
             registration = await self._ports.queries.registration(target)
             event = "" if registration is None else registration.event
         decision = _DECISION.search(change.body)
+        # One operation does both, so only its response shows that a check-in was undone.
         if operation == CHECK_IN and b'"checked_in_at":null' in change.body:
             operation = UNDO_CHECK_IN
         entry = AuditLogRecord(operation, change.by, name, target, pending=change.body.startswith(_UNDECIDED))

@@ -1,8 +1,8 @@
-"""Stores the branding of pages and mails (name, logo, colour, legal links): one record per organizer, and one
-per event that overrides it.
+"""Stores the branding of pages and mails: name, logo, colour and legal links.
 
-If the branding has no contact or postal address, the address from the organizer's invoice details is used.
-When an owner changes the contact in either place, the change applies to both.
+Each field comes from the event's record if it is set there, and otherwise from the organizer's. The events of
+a series share one record, to which their own records point with `same_as`. If the contact e-mail or the
+postal address is still empty, it comes from the seller's details on the organizer's invoices.
 """
 
 from __future__ import annotations
@@ -124,6 +124,8 @@ class BrandingStore:
         if record is None:
             return
         old, new = (_with_seller(StoredBranding(), details) for details in (before, after))
+        # An emptied contact or address falls back to the new invoice details. The name has no such fallback,
+        # so it is copied.
         branding = msgspec.structs.replace(
             record.value,
             name=after["name"] if record.value.name == before.get("name") else record.value.name,

@@ -59,7 +59,9 @@ class KeyUse(msgspec.Struct, omit_defaults=True):
     leased_until_ms: int = 0
     interrupted: bool = False
     status: int = 0
+    """The HTTP status of the successful response."""
     result: str = ""
+    """The id that the handler left in `request.result`, by which a retry reads the result."""
     location: str = ""
 
 
@@ -91,6 +93,10 @@ class IdempotencyKeys:
         return msgspec.structs.replace(operation, handler=handler)
 
     async def _handle(self, operation: Operation, request: HttpRequest) -> HttpResponse:
+        """Run the handler under the client's key, under a generated key, or without recording any key.
+
+        Nothing is recorded for a guessable key, or for a call from within this process that has no key.
+        """
         key = request.idempotency_key()
         if key is None:
             key = generate_key(self._entropy.token)
@@ -103,30 +109,35 @@ class IdempotencyKeys:
         return await _call(operation, request)
 
     async def _handle_claimed(self, operation: Operation, request: HttpRequest, key: str) -> HttpResponse:
+        """Claim the key, and then replay the stored result or run the handler."""
         record = await self._claim(await self._new_record(operation, request, key))
         request.seed = self._hash(record.value.seed, key.encode())
         if record.value.status:
             return await self._replay(operation, request, record.value)
         request.is_resumed = record.value.interrupted
         finished = asyncio.Event()
+        # Unless the handler succeeds or refuses, its effect is unknown.
         outcome = msgspec.structs.replace(record.value, interrupted=True)
         renewal = asyncio.create_task(self._renew_lease(record, finished), name="idempotency/lease")
         is_refused = False
         try:
             response = await _call(operation, request)
         except Problem as problem:
+            # A repeated DELETE that finds nothing has succeeded: the interrupted attempt deleted the object.
             is_gone = problem.status == HTTPStatus.NOT_FOUND or problem.code == "no_payment_account"
             if not (request.method == "DELETE" and is_gone and record.value.interrupted):
                 is_refused = problem.status < HTTPStatus.INTERNAL_SERVER_ERROR
                 raise
             # The lowest documented status is the operation's success status.
-            outcome.status = min(operation.answers)  # the interrupted attempt has deleted it
+            outcome.status = min(operation.answers)
             return await self._replay(operation, request, outcome)
         else:
             outcome = _outcome_of(record.value, request, response)
             return response
         finally:
             finished.set()
+            # A refusal frees the key, except after an interrupted attempt. That attempt may have had effects,
+            # so its seed must be kept for deriving the same ids.
             await self._release(
                 await renewal, None if is_refused and not record.value.interrupted else outcome
             )
@@ -158,6 +169,7 @@ class IdempotencyKeys:
         If the path contains a secret registration link, that link identifies the caller and the API key is
         ignored.
         """
+        # `ref` is either a registration id, which has the prefix `REGISTRATION`, or a secret link.
         api_key = request.key if request.params.get("ref", REGISTRATION).startswith(REGISTRATION) else None
         scope = (api_key.id if api_key else "", operation.name, *request.params.values(), key)
         record_id = self._hash(*(part.encode() for part in scope)).hex()[:32]
@@ -206,6 +218,8 @@ class IdempotencyKeys:
         """
         until_s = self._clock.monotonic_s() + limits.IDEMPOTENCY_WAIT_S
         record: Record[KeyUse] | None = None
+        # Try to insert the record. If one exists, poll it until its request succeeds, its lease expires, or
+        # it is deleted, which allows another insert.
         while record is not None or not all(await self._records.add(new)):
             record = await self._records.get(new.document.organizer, new.id)
             if record is not None:
@@ -269,8 +283,12 @@ class IdempotencyKeys:
             _log.warning("idempotency_key_not_stored", error=str(error))
 
     async def _replay(self, operation: Operation, request: HttpRequest, use: KeyUse) -> HttpResponse:
-        """Return the first response's status with the result's current state. Raises `Problem` if it is
-        gone."""
+        """Return the first response's status with the result's current state.
+
+        Raises `Problem` if it is gone.
+
+        The result is read by the operation's `replay` handler, or else by a GET of its location or path.
+        """
         if use.status == HTTPStatus.NO_CONTENT:
             return HttpResponse(use.status, headers=[REPLAYED])
         request.result, read = use.result, operation.replay
@@ -281,6 +299,7 @@ class IdempotencyKeys:
         try:
             response = await read(request)
         except Problem as problem:
+            # Going through a dict keeps the header that marks a replay from appearing twice.
             problem.headers = [*dict([*problem.headers, REPLAYED]).items()]
             raise
         assert isinstance(response, HttpResponse), "a result is not streamed"

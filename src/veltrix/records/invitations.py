@@ -1,8 +1,9 @@
-"""Stores the invitations to events, in encrypted blocks.
+"""Stores the invitations to events, in encrypted blocks of 250.
 
-An invitation's number determines its block and its index there, so resolving a link takes one read, and
-listing 50,000 invitations takes 200. A revoked or erased invitation leaves an empty entry. Acceptances are
-not stored here: they are registrations.
+An event's invitations are numbered from 1, and number 251 is the first of the second block. A link contains
+the number, so resolving it takes one read, and listing 50,000 invitations takes 200. A revoked or erased
+invitation leaves an empty place, so that the others keep their positions. Acceptances are not stored here:
+they are registrations.
 """
 
 from __future__ import annotations
@@ -38,10 +39,11 @@ class Invitation(msgspec.Struct, omit_defaults=True, gc=False):
     number: int = 0
     invited_ms: int = 0
     companions: int = 0
+    """How many people the invitee may bring."""
     message: int = 0
     """The index of the invitation's text in `Block.messages`."""
     mails: tuple[int, ...] = ()
-    """The sequence numbers of the notification tasks (admin actions) that hold the invitation's mails."""
+    """The sequence numbers of the tasks with which the notification service sends this invitation's mails."""
     sent_ms: int = 0
     reminders: int = 0
     reminded_ms: int = 0
@@ -64,6 +66,7 @@ class Block(msgspec.Struct):
 
     places: list[Invitation | None] = []
     messages: list[str] = []
+    """The organizer's invitation texts, each stored once for all invitations that share it."""
 
     @property
     def invitations(self) -> list[Invitation]:
@@ -133,8 +136,10 @@ class InvitationStore:
     async def next_number(self, event: Event, count: int) -> int:
         """Return the first of `count` consecutive numbers.
 
-        They fit into the last block or begin a new one, so that `add` is one write. Hold the event's lock
-        until `add` returns.
+        Hold the event's lock until `add` has used them.
+
+        The numbers either fit into the last block or begin a new one, so that `add` is one atomic write.
+        After number 240, ten invitations start at 241, but eleven start at 251.
         """
         last = await self.last_number(event.organizer, event.id)
         # `-last` modulo the block size is the room left in the last block.
@@ -144,7 +149,7 @@ class InvitationStore:
         """Store the invitations atomically, numbered from `first`."""
         for number, invitation in enumerate(invitations, first):
             invitation.number = number
-        if (first - 1) % _BLOCK_SIZE:
+        if (first - 1) % _BLOCK_SIZE:  # `first` continues an existing block
             await self.update(
                 event.organizer, event.id, first, lambda block: _append_to_block(block, invitations, message)
             )
@@ -154,18 +159,19 @@ class InvitationStore:
             block = Block()
             number = first + start
             block.append(invitations[start : start + _BLOCK_SIZE], message)
-            # In place of a time, the first number orders the blocks.
+            # The store sorts by creation time, so storing the first number as that time orders the blocks.
             records.append(
-                self._records.new(event.organizer, _block_id(event.id, number), block, number, event=event.id)
+                self._records.new(
+                    event.organizer, _block_id(event.id, number), block, created_ms=number, event=event.id
+                )
             )
         if not all(await self._records.add(*records)):
-            raise Problem("unavailable").retry_after(1)  # the lock was lost
+            raise Problem("unavailable").retry_after(1)  # another writer took these numbers
 
     async def update(
         self, organizer: str, event: str, number: int, change: Callable[[Block], object]
     ) -> None:
-        """Change the block with this invitation, if it exists. After a concurrent change, `change` is called
-        again."""
+        """Change the block with this invitation, if any. After a concurrent write, `change` runs again."""
         while (record := await self._records.get(organizer, _block_id(event, number))) is not None:
             change(record.value)
             if await self._records.change(record, record.value) is not None:
@@ -183,12 +189,13 @@ def companions_allowed(event: Event, invitation: Invitation) -> int:
 
 
 def first_of_next_block(number: int) -> int:
+    """Return the first number of the block after that of `number`: 251 for 1 to 250, and 1 for 0."""
     return number + -number % _BLOCK_SIZE + 1
 
 
 def _append_to_block(block: Block, invitations: Sequence[Invitation], message: str) -> None:
     if invitations and len(block.places) != (invitations[0].number - 1) % _BLOCK_SIZE:
-        raise Problem("unavailable").retry_after(1)  # the lock was lost
+        raise Problem("unavailable").retry_after(1)  # another writer took these numbers
     block.append(invitations, message)
 
 

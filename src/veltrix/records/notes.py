@@ -64,6 +64,7 @@ class NoteStore:
         self._records = RecordStore(documents, signer, entropy, KIND, _EncryptedNote)
         self._vault = vault
         self._entropy = entropy
+        # Lets the notes be re-encrypted when a person's key is replaced.
         self.personal = PersonalRecords(self._records, _map_note)
 
     async def add_to(self, organizer: str, registrations: Sequence[RegistrationOut]) -> None:
@@ -74,8 +75,7 @@ class NoteStore:
             registration.note, registration.tags = note.text, note.tags
 
     async def latest(self, organizer: str, registrations: Sequence[str]) -> dict[str, NoteChange]:
-        """Return the latest change of each registration's note, by registration id, for those that have
-        one."""
+        """Return the latest version of each registration's note, by registration id, where there is one."""
         changes = await self._decrypt(await self._records.latest(organizer, registrations))
         return {change.registration: change for change in changes}
 
@@ -87,6 +87,7 @@ class NoteStore:
     async def changes_since(self, organizer: str, event: str, at_ms: int) -> AsyncIterator[list[NoteChange]]:
         """Yield the changes in an event from this time on, in pages, the newest first. Slightly older ones
         may be included."""
+        # Usually little has changed, so start with a small page.
         size = _FIRST_PAGE_SIZE
         cursor = None
         while page := await self._records.page(organizer, size, event=event, before=cursor):
@@ -109,11 +110,13 @@ class NoteStore:
         results: list[NoteChange | None] = []
         records = []
         for registration, previous, note in changes:
+            # The number is part of the record's id, so of two concurrent writers only one can add it.
+            # Records are sorted by time, which must therefore rise even if clocks differ.
             number = previous.number + 1
             at_ms = max(now_ms, previous.at_ms + 1)
             key_id = registration.box.key_id
             key = keys.get(registration.box.key_id)
-            results.append(NoteChange(registration.id, note, number, at_ms, key_id, key is None))
+            results.append(NoteChange(registration.id, note, number, at_ms, key_id, erased=key is None))
             if key is not None:
                 nonce = self._entropy.token(NONCE_BYTES)
                 content = msgspec.json.encode(note)
@@ -122,11 +125,12 @@ class NoteStore:
                     organizer, _record_id(registration.id, number), _EncryptedNote(key_id, ciphertext), at_ms,
                     event=registration.event, about=registration.id,
                 ))  # fmt: skip
-        added = iter(await self._records.add(*records))
+        # One success flag for each record, and so for each result that is not erased.
+        was_added = iter(await self._records.add(*records))
         for index, change in enumerate(results):
             if change is None or change.erased:
                 continue
-            if not next(added):
+            if not next(was_added):
                 results[index] = None
             elif change.number > limits.NOTE_CHANGES_KEPT:
                 oldest = change.number - limits.NOTE_CHANGES_KEPT
@@ -152,7 +156,7 @@ class NoteStore:
             number = int(record.id.rpartition(".")[2])
             at_ms = document.created_ms
             key_id = record.value.key
-            changes.append(NoteChange(document.about, note, number, at_ms, key_id, key is None))
+            changes.append(NoteChange(document.about, note, number, at_ms, key_id, erased=key is None))
         return changes
 
 
@@ -170,6 +174,7 @@ def _record_id(registration: str, number: int) -> str:
 
 
 def _map_note(record: Record[_EncryptedNote], transform: Transform) -> _EncryptedNote:
+    """Return the note with `transform`, such as a re-encryption, applied to its ciphertext."""
     value, document = record.value, record.document
     new = transform(Ciphertext([value.key], value.note, document.event, document.about))
     return _EncryptedNote(new.key_ids[0], new.content)

@@ -1,12 +1,13 @@
 """Stores the bank accounts to which refunds can be sent.
 
-A "paying" account is the sender of a bank transfer, stored by payment reference. An "entered" account was
-typed in, and is stored by order. Both therefore stay valid when an order is rebooked, and
-`payments/bank/refund_list.py` chooses between them. A "returned" account is an account from which a refund
-bounced. Accounts are encrypted with the payer's key, so erasing the payer erases them.
+Ann pays by bank transfer, and the imported statement gives her "paying" account. Its refund bounces, so the
+account is also stored as "returned". She then types in another one, her "entered" account.
+`payments/bank/refund_list.py` chooses among them. They are stored by payment reference or order id, which
+stay the same if her tickets move to another date. All are encrypted with her key, so erasing her erases them.
 
-Releases up to 0.7.0 store one account per registration, with a holder version (a counter of ticket
-transfers). These legacy records are still read, and are written while a rollback is possible.
+Releases up to 0.7.0 instead store one legacy record per registration. It names the account's owner by holder
+version, a counter that rises when the tickets go to another person. Legacy records are still read, and are
+written while a rollback is possible.
 """
 
 from __future__ import annotations
@@ -114,6 +115,7 @@ class RefundAccountStore:
         self._by_registration = RecordStore(documents, signer, entropy, "refund-account", EncryptedAccount)
         self._vault = vault
         self._entropy = entropy
+        # Lets the accounts be re-encrypted when a person's key is replaced.
         self.personal: list[PersonalRecords[Any]] = [
             *(
                 PersonalRecords(store, _map_account)
@@ -146,9 +148,8 @@ class RefundAccountStore:
     async def save_entered(
         self, organizer: str, order: str, key_id: str, entered: EnteredAccount, now_ms: int
     ) -> bool:
-        """Store an account for an order, and keep the last few as its history. False if the payer was
-        erased."""
-        while True:
+        """Store an order's account, keeping the last few as history. Return False if the payer was erased."""
+        while True:  # repeats if a concurrent writer took the same number
             history = await self._entered.page(organizer, limits.ENTERED_ACCOUNTS_KEPT, about=order)
             number = int(history[0].id.rpartition("/")[2]) + 1 if history else 1
             record_id = f"{order}/{number}"
@@ -201,9 +202,7 @@ class RefundAccountStore:
         return await self._decrypt_records(records, BankAccount)
 
     async def history(self, organizer: str, registration: Registration) -> list[tuple[int, EnteredAccount]]:
-        """Return (time, account) for each account entered for the registration's holders, except erased
-        holders.
-        """
+        """Return (time, account) for each account entered for the present or a previous, unerased holder."""
         # `box` is a holder's encrypted personal data. Erasure destroys its key.
         key_ids = {former.order: former.box.key_id for former in registration.former_holders or ()}
         key_ids[order_of(registration)] = registration.box.key_id
@@ -228,11 +227,12 @@ class RefundAccountStore:
         """
         ids = list({registration.id for registration, _ in holders})
         stored = {record.id: record.value for record in await self._by_registration.latest(organizer, ids)}
+        # The keys are (index in `holders`, whether the account was entered).
         encrypted: dict[tuple[int, bool], tuple[str, str, EncryptedAccount]] = {}
-        for index, (registration, holder) in enumerate(holders):
+        for index, (registration, holder_version) in enumerate(holders):
             record = stored.get(registration.id)
             for account in () if record is None else (record, record.paid_from):
-                if account is not None and _belongs_to(account, registration, holder):
+                if account is not None and _belongs_to(account, registration, holder_version):
                     encrypted[index, account.entered] = registration.event, registration.id, account
         accounts = await self.decrypt(encrypted)
         return [
@@ -241,8 +241,7 @@ class RefundAccountStore:
         ]
 
     async def get(self, organizer: str, registration: Registration) -> BankAccount | None:
-        """Return the present holder's account in the record of a registration, preferably the one that
-        paid."""
+        """Return the current holder's account from the legacy record, preferably the one that paid."""
         (accounts,) = await self.legacy_accounts(organizer, [(registration, registration.holder)])
         return accounts.paid_from or accounts.entered
 
@@ -261,6 +260,9 @@ class RefundAccountStore:
             return
 
         def merged(saved: EncryptedAccount | None) -> EncryptedAccount:
+            """Return the new record: an entered account with the paying one nested in it, or either alone."""
+            # Keep the current holder's accounts and, when saving an entered account, anybody's paying
+            # account. The key True has the entered account, and False the paying one.
             kept_by_is_entered = {
                 stored.entered: stored
                 for stored in (() if saved is None else (saved, saved.paid_from))
@@ -284,7 +286,7 @@ class RefundAccountStore:
     async def copy_to_rebooking(
         self, organizer: str, original: Registration, rebooked: Registration, now_ms: int
     ) -> None:
-        """Copy the record of a rebooked registration, if it has one. The other accounts need no copy."""
+        """Copy the legacy record, if any, when tickets move to a registration for another date."""
         (accounts,) = await self.legacy_accounts(organizer, [(original, original.holder)])
         for account, entered in ((accounts.paid_from, False), (accounts.entered, True)):
             if account is not None:
@@ -300,11 +302,11 @@ class RefundAccountStore:
     async def decrypt(
         self, encrypted: Mapping[_Key, tuple[str, str, EncryptedAccount]]
     ) -> dict[_Key, BankAccount]:
-        """Decrypt accounts, each given with the ids of its event and registration. Those of erased people are
-        left out."""
+        """Decrypt accounts given as (event id, registration id, account), omitting those of erased people."""
         return await self._decrypt(encrypted, BankAccount)
 
     async def _encrypt(self, value: msgspec.Struct, key_id: str, owner: str, name: str) -> bytes | None:
+        """Encrypt a value, bound to `owner` and `name`. Return None if the key was destroyed."""
         key = (await self._vault.keys([key_id])).get(key_id)
         if key is None:
             return None
@@ -322,20 +324,22 @@ class RefundAccountStore:
         key_ids = list({value.key for _, _, value in encrypted.values()})
         keys = await self._vault.keys(key_ids) if key_ids else {}
         return {
-            key: msgspec.json.decode(decrypt_secret(value.content, keys[value.key], owner, name), type=type_)
-            for key, (owner, name, value) in encrypted.items()
+            label: msgspec.json.decode(
+                decrypt_secret(value.content, keys[value.key], owner, name), type=type_
+            )
+            for label, (owner, name, value) in encrypted.items()
             if value.key in keys
         }
 
 
-def _belongs_to(account: EncryptedAccount, registration: Registration, holder: int) -> bool:
+def _belongs_to(account: EncryptedAccount, registration: Registration, holder_version: int) -> bool:
     """Return whether a legacy account belongs to the person with this holder version.
 
     An address correction also raises the version. It invalidates an entered account, but not a paying one.
     """
     if account.entered:
-        return account.holder == holder
-    return registration.held_since(account.holder) == registration.held_since(holder)
+        return account.holder == holder_version
+    return registration.held_since(account.holder) == registration.held_since(holder_version)
 
 
 def _map_account(record: Record[_Encrypted], transform: Transform) -> _Encrypted:

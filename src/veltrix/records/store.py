@@ -1,7 +1,12 @@
-"""A typed, encrypted store of organizers' records, on top of the port `Documents`.
+"""A typed, encrypted store for an organizer's data beside registrations, such as notes and jobs.
 
-Each kind of record has its own `RecordStore`. Updates use optimistic locking: the caller passes the record as
-it was read, and nothing is written if it has changed since.
+Each kind of record has its own `RecordStore`, which encrypts a value into a `Document`, a database row. The
+document's other fields stay readable for queries. A note, for example, is found by its `event`, or by
+`about`, the id of its registration. `due_ms` schedules background work on a record, and `expires_ms` its
+deletion.
+
+Updates use optimistic locking: the caller passes the record as it was read, and nothing is written if it has
+changed since.
 """
 
 from __future__ import annotations
@@ -57,7 +62,7 @@ class RecordStore(Generic[T]):
         self, organizer: str, record_id: str, value: T, created_ms: int, **fields: str | int
     ) -> Record[T]:
         """Return a record that is not stored yet. `fields` are further fields of its `Document`."""
-        document = Document(organizer, self._kind, record_id, b"", created_ms)
+        document = Document(organizer, self._kind, record_id, content=b"", created_ms=created_ms)
         return self._encrypt(Record(value, replace(document, **fields)))  # type: ignore[arg-type] # by name
 
     async def add(self, *records: Record[T]) -> list[bool]:
@@ -135,8 +140,10 @@ class RecordStore(Generic[T]):
         about: str = "",
         before: tuple[int, str] | None = None,
     ) -> list[Record[T]]:
-        """Return up to `limit` records, the newest first. `before` is the `position` of the previous
-        record."""
+        """Return up to `limit` records, the newest first. An empty `event` or `about` matches all.
+
+        `before` is the `position` of the previous page's last record.
+        """
         selection = Selection(organizer, self._kind, event, about, before)
         return [self._decrypt(document) for document in await self._documents.documents(selection, limit)]
 
@@ -177,6 +184,7 @@ class RecordStore(Generic[T]):
         plaintext = record.value if isinstance(record.value, bytes) else msgspec.json.encode(record.value)
         nonce = self._entropy.token(NONCE_BYTES)
         document = record.document
+        # Organizer, kind and id are authenticated too, so content copied to another row cannot be decrypted.
         content = encrypt_secret(
             plaintext, self._key, nonce, document.organizer, f"{self._kind}\0{document.id}"
         )

@@ -1,9 +1,14 @@
 """Operations on one registration (/v1/registrations/{ref}): read, confirm, cancel, move, transfer and others.
 
-`ref` is the registration's id (with an organizer's API key) or a secret link to the registration or to one
-ticket. A link contains a holder version, a counter that each ticket transfer increments to invalidate old
-links. Changes are submitted as commands, which the decider (the processing service) accepts or refuses. In
-fields, `seat` is a ticket number, `category` a ticket type and `box` encrypted personal data.
+`resolve` turns `ref` into a `RegistrationAccess`, which tells three callers apart:
+
+- The organizer sends the registration's id and an API key. `access.link` is None.
+- The contact, who registered, sends the registration's secret link.
+- An attendee sends the secret link of one ticket. `access.seat` is that ticket's number.
+
+A link is signed for a holder version, which rises with each transfer to another person and so invalidates
+older links. Changes are submitted as commands, which the decider (the processing service) accepts or refuses.
+In the API, `seats` are tickets and `category` is a ticket type.
 """
 
 from __future__ import annotations
@@ -306,6 +311,7 @@ class RegistrationOperations:
             raise Problem("wrong_mail_code")
         registration = access.registration
         mailbox = await self._submitter.origins.mailbox(access.cached_event, registration)
+        # The code confirms an entry in a ticket lottery, or seats that are held until the address is proven.
         if registration.entry is UNSET or is_provisional(registration):
             return ConfirmHold(registration.id, mailbox=mailbox)
         return VerifyEntry(registration.id, registration.person, mailbox)
@@ -436,6 +442,7 @@ class RegistrationOperations:
         if body.seat is not None and await self.transfer_splits_off(
             registration, body.seat, access.cached_event.partition
         ):
+            # The ticket becomes a registration of its own, in which answers are stored with each ticket.
             move_answers_to_ticket(person, event.spec.form)
         command_id = self._submitter.command_id(request, access.cached_event)
         form_version = event.spec.form.version
@@ -496,8 +503,10 @@ class RegistrationOperations:
         return await self.submit_action(request, "release", access, ReleaseHold(access.registration.id), body)
 
     async def view(self, access: RegistrationAccess, key: ApiKey | None = None) -> RegistrationView:
-        """Return the registration with its decrypted personal data, limited to what the caller may see. With
-        an organizer's `key`, it names the previous holders who paid."""
+        """Return the registration with its decrypted personal data, limited to what the caller may see.
+
+        With an organizer's `key`, the view names previous holders. Only links get ticket codes.
+        """
         registration, event = access.registration, access.cached_event.event
         waitlist_ahead = None
         if registration.status is RegistrationStatus.WAITLISTED:
@@ -521,13 +530,14 @@ class RegistrationOperations:
             await self._notes.add_to(event.organizer, [out])
         else:
             add_holder_balance(out, event, registration)
-        row_out(out, decrypted)
+        row_out(out, decrypted)  # adds the personal data in place
         if access.seat is not None:
             restrict_to_attendee(out, access.seat, decrypted)
-        view = view_out(out)
+        view = view_out(out)  # wraps `out`, so later changes to `out` still show
         view.missing_answers = [
             MissingAnswer(question.key, seat)
             for question, seat in missing_answers(event, registration, decrypted, self._ports.clock.now_ms())
+            # An attendee with their own data answers for their ticket, and the contact for everything else.
             if access.link is None or access.seat == (seat if seat in decrypted.seats else None)
         ] or UNSET
         view.join_url = join_url_for(event, registration, access.seat) or UNSET
@@ -584,6 +594,8 @@ class RegistrationOperations:
         return _authorize_link(request, await self.resolve_link(text, former=former))
 
     async def _resolve_order_link(self, link: Link, text: str) -> RegistrationAccess:
+        """Resolve an order link, with which a previous holder still sees their own payments and invoices."""
+
         async def find() -> tuple[Registration, FormerHolder] | None:
             registration = await self._ports.queries.registration(link.registration)
             for former in (registration and registration.former_holders) or ():
@@ -598,8 +610,10 @@ class RegistrationOperations:
         return RegistrationAccess(registration, cached_event, former.holder, text, former_holder=former)
 
     async def check_cancellable_separately(self, access: RegistrationAccess) -> None:
-        """Raise `Problem` if the contact tries to cancel one occurrence of a course, which can only be
-        cancelled as a whole. A rescheduled occurrence with a right to a full refund is exempt."""
+        """Raise `Problem` if the contact cancels one date of a series that is sold only as a whole.
+
+        A rescheduled date with a right to a full refund is exempt, and so is the last active date.
+        """
         if (
             access.link is None
             or access.seat is not None
@@ -615,8 +629,10 @@ class RegistrationOperations:
             raise Problem("only_together")
 
     async def resolve_for_page(self, request: HttpRequest) -> RegistrationAccess:
-        """Resolve the link in the path of a web page, and limit the page to the event's languages. Raises
-        `Problem`."""
+        """Resolve the link in a page's path, and limit the page to the event's languages.
+
+        Raises `Problem`.
+        """
         access = await self._resolve_authorized(request, request.params["link"])
         request.use_event_languages(access.cached_event.event.spec)
         return access
@@ -632,10 +648,10 @@ class RegistrationOperations:
         )
         if link is None or registration is None or ticket is None:
             raise Problem("unknown_registration")
-        if not any(self._links.signer.verify_ticket_link(link, holder) for holder in ticket.link_holders()):
-            old_holders = earlier_versions(ticket.holder, ticket.holder_skips)
+        if not any(self._links.signer.verify_ticket_link(link, version) for version in ticket.link_holders()):
+            old_versions = earlier_versions(ticket.holder, ticket.holder_skips)
             is_previous_holder = any(
-                self._links.signer.verify_ticket_link(link, holder) for holder in old_holders
+                self._links.signer.verify_ticket_link(link, version) for version in old_versions
             )
             raise Problem("link_replaced" if is_previous_holder else "unknown_registration")
         if ticket.passed_on is not UNSET:
@@ -681,27 +697,30 @@ class RegistrationOperations:
             return await self._resolve_ticket_link(text)
         link = self._links.signer.read_link(text)
         registration = None if link is None else await self._find(link.registration)
-        genuine = link is not None and registration is None and self._links.verify_link(link) is not None
-        if link and genuine and not await self._is_gone(link.registration):
+        is_genuine_but_missing = (
+            link is not None and registration is None and self._links.verify_link(link) is not None
+        )
+        if link and is_genuine_but_missing and not await self._is_gone(link.registration):
             raise Problem("unavailable").retry_after(1)
         if link is None or registration is None:
-            is_lost = link and genuine and await self._find(link.registration, deleted=True) is None
+            is_lost = (
+                link and is_genuine_but_missing and await self._find(link.registration, deleted=True) is None
+            )
             raise Problem("unknown_registration", params={"is_lost": is_lost})
-        holder = registration.holder
-        if not self._links.signer.verify_link(link, holder):
-            proof = self._links.verify_link(link, earlier_versions(holder, registration.holder_skips))
+        holder_version = registration.holder
+        if not self._links.signer.verify_link(link, holder_version):
+            proof = self._links.verify_link(link, earlier_versions(holder_version, registration.holder_skips))
             if proof is None or not former:
                 raise Problem("unknown_registration" if proof is None else "link_replaced")
-            holder = proof.holder
+            holder_version = proof.holder
         return RegistrationAccess(
-            registration, await self._event_cache.find(registration.event), holder, text.lower()
+            registration, await self._event_cache.find(registration.event), holder_version, text.lower()
         )
 
     async def submit_action(
         self, request: HttpRequest, name: str, access: RegistrationAccess, command: Command, body: object
     ) -> JsonResponse[Changed]:
-        """Submit the command of the route POST /v1/registrations/{ref}/`name`, and respond with its
-        decision."""
+        """Submit the command of POST /v1/registrations/{ref}/`name`, and respond with its decision."""
         return await self.submit(
             request, self.build_request(request, "POST", name, access), access, command, body
         )

@@ -1,8 +1,9 @@
-"""Stores unaccounted online payments and refunds, which the organizer must settle.
+"""Stores online payments and refunds that the payment provider knows, but that match no registration.
 
-They exist at the provider but do not match our registrations, for example after a backup was restored.
-
-Also stores the progress of the comparisons with providers that detect them (`takeover.py`).
+Suppose that a buyer pays 50, and then a backup from before the purchase is restored. `takeover.py` compares
+the provider's payments with ours, tracks its progress in a `Comparison`, and stores an `Unaccounted` item
+with an entry of +50. The organizer settles the item, for example by a refund, which adds an entry of -50.
+Settled items are archived for the accounting export.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Entropy
 from veltrix.records.store import Record, RecordStore
 
+# Only the query for due records spans all organizers. With this time, it returns every scheduled record.
 _END_OF_TIME_MS: Final = 2**62
 
 
@@ -67,6 +69,7 @@ class Unaccounted(msgspec.Struct):
 
     kind: UnaccountedKind
     payment: str
+    """Our id of the payment."""
     provider: str
     provider_id: str
     amount_minor: int
@@ -78,6 +81,7 @@ class Unaccounted(msgspec.Struct):
     """The provider's description of an unknown payment."""
     state: UnaccountedState = UnaccountedState.OPEN
     entries: list[BookEntry] = []
+    """The history of the money: positive when it arrived, negative when it left."""
     target: str = ""
     """The id of the registration to which the organizer is assigning the payment."""
     refund: str = ""
@@ -101,7 +105,10 @@ class Unaccounted(msgspec.Struct):
         return sum(entry.amount_minor for entry in self.entries)
 
     def book(self, kind: str, total_minor: int, now_ms: int) -> None:
-        """Add an entry, if needed, so that the entries of this kind sum to `total_minor`."""
+        """Add an entry, if needed, so that the entries of this kind sum to `total_minor`.
+
+        If refunds of -20 are booked and the total is now -30, this adds -10. Repeating the call adds nothing.
+        """
         booked_minor = sum(entry.amount_minor for entry in self.entries if entry.kind == kind)
         if total_minor != booked_minor:
             self.entries.append(BookEntry(kind, total_minor - booked_minor, now_ms))
@@ -123,6 +130,7 @@ class Comparison(msgspec.Struct):
 
 def derived_id(provider_id: str) -> str:
     """Derive a payment id from the provider's id, for use when our own id is missing or taken."""
+    # `command_id` serves only as a hash here, so its own prefix is replaced.
     return PAYMENT_ID_PREFIX + command_id((provider_id, "taken over")).partition("_")[2]
 
 
@@ -145,19 +153,16 @@ async def find_payment_record(
 
 
 def has_refunded_ticket(event: Event, registration: Registration) -> bool:
-    """Return whether a refund made at the provider has lowered a valid ticket's price, or left the ticket
-    unpaid.
-    """
+    """Whether a refund made at the provider has lowered a valid ticket's price, or left it unpaid."""
     is_valid = registration.status in SEATED and event.status is not EventStatus.CANCELLED
     is_lowered = is_valid and any(ticket.refunded_minor for ticket in registration.active_tickets())
     return is_lowered or statement_of(event, registration).due_minor > 0
 
 
 class UnaccountedStore:
-    """Stores unaccounted items and comparisons.
+    """Stores the current items, the archive of settled items, and a comparison for each provider account.
 
-    Records in `current` and `comparisons` always have a due time, so that they can be listed across
-    organizers. A comparison has its account's id. Settled items have no personal data.
+    Current items and comparisons always have a due time, at which a background worker looks at them.
     """
 
     def __init__(self, documents: Documents, queries: Queries, signer: Signer, entropy: Entropy) -> None:
@@ -184,6 +189,7 @@ class UnaccountedStore:
         return await self.current.load_all(organizer)
 
     async def archive(self, record: Record[Unaccounted]) -> None:
+        """Move an item to the archive, without the provider's description, which names the payer."""
         value = msgspec.structs.replace(record.value, listed=None)
         document = record.document
         await self._settled.add(self._settled.new(document.organizer, record.id, value, document.created_ms))
@@ -204,22 +210,22 @@ class UnaccountedStore:
         return view is not None and has_refunded_ticket(view.event, registration)
 
     async def unsettled(self, organizer: str | None) -> list[list[Record[Unaccounted]]]:
-        """Return the unsettled items of an organizer (None: of all organizers), oldest first.
+        """Return the unsettled items of an organizer (None: of all organizers) in groups, oldest first.
 
-        Each item is a list of records, because the refunded tickets of one payment are settled together.
+        The refunded tickets of one payment form a group, which is settled together. Other items stand alone.
         """
         if organizer is None:
             records = list(await self.current.due(_END_OF_TIME_MS, limits.UNACCOUNTED_LISTED_MAX))
         else:
             records = await self.all_current(organizer)
         records.sort(key=lambda record: (record.value.at_ms, record.id))
-        items = defaultdict[tuple[str, UnaccountedKind, str], list[Record[Unaccounted]]](list)
+        groups = defaultdict[tuple[str, UnaccountedKind, str], list[Record[Unaccounted]]](list)
         for record in records:
             value = record.value
             if await self.is_unsettled(value):
                 group_key = value.payment if value.kind is UnaccountedKind.REFUNDED_TICKET else record.id
-                items[record.document.organizer, value.kind, group_key].append(record)
-        return list(items.values())
+                groups[record.document.organizer, value.kind, group_key].append(record)
+        return list(groups.values())
 
     async def incomplete_comparisons(self) -> list[Record[Comparison]]:
         records = await self.comparisons.due(_END_OF_TIME_MS, limits.ORGANIZERS_CHECKED_MAX)
@@ -228,6 +234,7 @@ class UnaccountedStore:
     async def list_for_accounting(self, organizer: str) -> list[Unaccounted]:
         """Return all items, settled or not, except those of test accounts."""
         records = [*await self.all_current(organizer), *await self._settled.load_all(organizer)]
+        # An item is in both stores while it is being archived.
         items = {record.id: record.value for record in records}.values()
         return [item for item in items if not item.account.endswith(TEST_SUFFIX)]
 
@@ -241,9 +248,7 @@ class UnaccountedStore:
         )
 
     async def compare_again(self, organizer: str, now_ms: int) -> None:
-        """Make completed comparisons due now, because a checkout lost in a restore may have been paid
-        since.
-        """
+        """Repeat completed comparisons now, as a checkout lost in a restore may have been paid since."""
         for record in await self.comparisons.load_all(organizer):
             if record.value.is_complete and not record.value.after:
                 await self.comparisons.change(record, record.value, due_ms=now_ms)

@@ -1,7 +1,11 @@
-"""API operations that list and settle unaccounted online payments and refunds.
+"""API operations that list and settle online payments and refunds that match no registration.
 
-These exist at the provider but do not match our registrations, for example after a backup was restored. The
-organizer refunds a payment, assigns it to a registration, or marks it as handled.
+Restoring a backup may lose a registration whose payment the provider still has. The organizer refunds such a
+payment, assigns it to a registration, or marks it as handled. The choice is saved first and then carried out,
+so that a background worker can finish it if the provider does not respond.
+
+An item of the API is a list of stored records. It usually has one record, but the refunded tickets of one
+payment are combined.
 """
 
 from __future__ import annotations
@@ -56,6 +60,7 @@ class SettleBody(msgspec.Struct, forbid_unknown_fields=True):
 
     action: SettleAction
     registration: Annotated[str, Meta(max_length=64)] = ""
+    # The largest overpayment that the organizer accepts in an assignment. The overpayment is refunded.
     excess_minor: Annotated[int, Meta(ge=0)] = 0
 
 
@@ -128,10 +133,12 @@ class UnaccountedOperations:
         problems=("bad_cursor",),
     )
     async def list(self, request: HttpRequest, organizer: str, query: Query) -> UnaccountedList:
-        records = await self._store.unsettled(organizer)
-        page, next_cursor = paginate(records, lambda item: item[0].id, request, query, limits.PAGE_MAX_ROWS)
+        unsettled_items = await self._store.unsettled(organizer)
+        page, next_cursor = paginate(
+            unsettled_items, lambda item: item[0].id, request, query, limits.PAGE_MAX_ROWS
+        )
         items = [await self._describe(item) for item in page]
-        return UnaccountedList(items, len(records), next_cursor)
+        return UnaccountedList(items, len(unsettled_items), next_cursor)
 
     @Operation(
         "POST",
@@ -154,6 +161,7 @@ class UnaccountedOperations:
             raise Problem("unknown_payment")
         target = body.registration if body.action is SettleAction.ASSIGN else ""
         others = []
+        # If the record already shows this choice, the request is a retry and only reads the result.
         if record.value.state not in _STATES_BY_ACTION[body.action] or record.value.target != target:
             if body.action is SettleAction.ASSIGN and record.value.state is UnaccountedState.OPEN:
                 await self._check_assignment(record, body)
@@ -185,22 +193,23 @@ class UnaccountedOperations:
     async def _save_decision(
         self, record: Record[Unaccounted], action: SettleAction, target: str
     ) -> Record[Unaccounted]:
-        value = record.value
+        unaccounted = record.value
         now_ms = self._ports.clock.now_ms()
-        if value.state is not UnaccountedState.OPEN:
+        if unaccounted.state is not UnaccountedState.OPEN:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
-        if action is not SettleAction.HANDLED and value.kind is not UnaccountedKind.UNKNOWN_PAYMENT:
+        if action is not SettleAction.HANDLED and unaccounted.kind is not UnaccountedKind.UNKNOWN_PAYMENT:
             raise invalid_body(FieldFault("/action", "wrong_value", {"expected": SettleAction.HANDLED.value}))
-        value = replace(value, state=_STATES_BY_ACTION[action][0], target=target, detail="")
+        unaccounted = replace(unaccounted, state=_STATES_BY_ACTION[action][0], target=target, detail="")
         if action is SettleAction.REFUND:
             # The timestamp gives a refund that follows a failed one a new id.
-            value.refund, value.attempt = f"{record.id}-u{now_ms:x}", 1
+            unaccounted.refund, unaccounted.attempt = f"{record.id}-u{now_ms:x}", 1
         due_ms = now_ms + limits.PROVIDER_RETRY_S * 1000
-        if (decided := await self._store.current.change(record, value, due_ms=due_ms)) is None:
+        if (decided := await self._store.current.change(record, unaccounted, due_ms=due_ms)) is None:
             raise Problem("unavailable").retry_after(1)
         return decided
 
     async def _check_assignment(self, record: Record[Unaccounted], body: SettleBody) -> None:
+        """Raise `Problem` unless the registration can take the payment with at most the accepted excess."""
         registration = await self._ports.queries.registration(body.registration)
         cached_event = None if registration is None else await self._event_cache.find(registration.event)
         if (
@@ -220,7 +229,7 @@ async def describe(
 ) -> UnaccountedOut:
     """Build the API representation of an item returned by `UnaccountedStore.unsettled`."""
     record = item[0]
-    value = record.value
+    unaccounted = record.value
     provider_payment = record.value.listed
     name, email = (
         ("", "") if provider_payment is None else (provider_payment.payer_name, provider_payment.payer_email)
@@ -231,36 +240,39 @@ async def describe(
     title = "" if provider_payment is None else provider_payment.title
     if not title and record.document.event and (view := await queries.event(record.document.event)):
         title = view.event.spec.title.best("")
-    is_payment = value.kind is UnaccountedKind.UNKNOWN_PAYMENT
+    is_payment = unaccounted.kind is UnaccountedKind.UNKNOWN_PAYMENT
     return UnaccountedOut(
         record.id,
-        value.kind,
-        value.state,
-        value.left_minor if is_payment else sum(part.value.amount_minor for part in item),
-        value.currency,
-        format_timestamp(value.at_ms),
-        value.payment,
-        value.provider,
-        value.shown_id,
+        unaccounted.kind,
+        unaccounted.state,
+        unaccounted.left_minor if is_payment else sum(part.value.amount_minor for part in item),
+        unaccounted.currency,
+        format_timestamp(unaccounted.at_ms),
+        unaccounted.payment,
+        unaccounted.provider,
+        unaccounted.shown_id,
         name or None,
         email or None,
         title or None,
         record.document.event or None,
-        value.registration or None,
-        value.detail,
+        unaccounted.registration or None,
+        unaccounted.detail,
     )
 
 
 async def _payer(
     queries: Queries, vault: Vault, payments: RecordStore[PaymentRecord], record: Record[Unaccounted]
 ) -> Person | None:
-    """Return the stored payer, or else the registration's contact unless the tickets were transferred."""
-    value = record.value
-    if value.kind is not UnaccountedKind.UNKNOWN_PAYMENT:
-        payment = await payments.get(record.document.organizer, value.payment)
+    """Return the stored payer, or else the registration's contact.
+
+    After a ticket transfer, the contact is not the person who paid, so the payer stays unknown.
+    """
+    unaccounted = record.value
+    if unaccounted.kind is not UnaccountedKind.UNKNOWN_PAYMENT:
+        payment = await payments.get(record.document.organizer, unaccounted.payment)
         if payment is not None and payment.value.payer is not None:
             return (await decrypt_payloads(vault, payment.document.event, [payment.value.payer]))[0]
-    registration = await queries.registration(value.registration) if value.registration else None
+    registration = await queries.registration(unaccounted.registration) if unaccounted.registration else None
     if registration is None or registration.is_passed_on:
         return None
     return await decrypt_contact(vault, registration)

@@ -1,8 +1,9 @@
-"""Background work on unaccounted payments, which the payment provider knows but which match no order.
+"""Background work on unaccounted payments, which the payment provider knows but no registration has.
 
-Restoring a backup can lose an order that was already paid online. `PaymentTakeover` finds such payments at
-the provider, and the organizer chooses to refund each one or to assign it to a registration. This module
-carries out that choice, and polls the provider daily for refunds and chargebacks.
+Restoring a backup can lose a registration that was already paid online. `PaymentTakeover` finds such a
+payment at the provider and stores it as `OPEN`. The organizer's choice makes it `REFUNDING` or `ASSIGNING`,
+and this module carries that choice out. A failed refund makes the payment `OPEN` again. Until a payment is
+archived, the provider is polled daily for its refunds and chargebacks.
 """
 
 from __future__ import annotations
@@ -57,7 +58,8 @@ class UnaccountedWork:
         """
         organizer = record.document.organizer
         unaccounted = deepcopy(record.value)
-        # Only payments without a registration have `listed`, the provider's description of them.
+        # The provider need not be asked about settled payments, nor about unexpected refunds, which share
+        # this store but lack the provider's description of a payment (`listed`).
         if unaccounted.listed is None or unaccounted.state in (
             UnaccountedState.HANDLED,
             UnaccountedState.ASSIGNED,
@@ -66,12 +68,13 @@ class UnaccountedWork:
                 record, unaccounted, archive=not await self._store.is_unsettled(unaccounted)
             )
         account = await self._payments.accounts.current_account(organizer)
-        if account is None:
+        if account is None:  # the organizer has no provider account any more
             if unaccounted.state in (UnaccountedState.REFUNDING, UnaccountedState.ASSIGNING):
                 raise Problem("no_payment_account")
             return await self._save(
                 record, unaccounted, archive=unaccounted.state is UnaccountedState.REFUNDED
             )
+        # Use the account that took the payment, which may not be the current one.
         account = account.resolve(unaccounted.account or unaccounted.provider)
         if unaccounted.state is UnaccountedState.ASSIGNING:
             return await self._assign(record, unaccounted, account)
@@ -82,9 +85,9 @@ class UnaccountedWork:
             unaccounted.attempt += 1
             await self._store.current.change(record, unaccounted, due_ms=self._clock.now_ms())
             raise
-        is_old = self._clock.now_ms() > unaccounted.entries[-1].at_ms + _POLL_AFTER_REFUND_MS
+        is_past_polling = self._clock.now_ms() > unaccounted.entries[-1].at_ms + _POLL_AFTER_REFUND_MS
         return await self._save(
-            record, unaccounted, archive=unaccounted.state is UnaccountedState.REFUNDED and is_old
+            record, unaccounted, archive=unaccounted.state is UnaccountedState.REFUNDED and is_past_polling
         )
 
     async def excess_minor(self, unaccounted: Unaccounted, target: Registration) -> int:
@@ -116,11 +119,12 @@ class UnaccountedWork:
         # of the payment.
         unaccounted.book("refund", -_sent_minor(refunds), now_ms)
         unaccounted.book("dispute", -status.withdrawn_minor, now_ms)
-        # Look for the refund that the organizer requested. `refund.order` is the id of our `RefundOrder`.
+        # An earlier attempt may have sent the organizer's refund. Its `order` is then our id of that refund.
         requested_refund = next(
             (refund for refund in refunds if unaccounted.refund and refund.order == unaccounted.refund), None
         )
-        # A refund "awaits balance" while the organizer's account at the provider has too little money.
+        # The provider holds a refund back (`awaits_balance`) while the organizer's account has too little
+        # money. That amount has not left yet, but must not be refunded twice.
         refundable_minor = unaccounted.left_minor - sum(
             refund.amount_minor for refund in refunds if refund.awaits_balance
         )
@@ -132,16 +136,17 @@ class UnaccountedWork:
             amount = refundable_minor, unaccounted.currency
             await self._payments.wait_for_throttle(organizer)
             try:
-                order = RefundOrder(
+                refund_request = RefundOrder(
                     unaccounted.refund, unaccounted.attempt, unaccounted.payment, status.reference, *amount
                 )
-                requested_refund = await provider.refund(account.credentials, order)
+                requested_refund = await provider.refund(account.credentials, refund_request)
             except Rejected as error:
                 requested_refund = ProviderRefund("", RefundState.FAILED, str(error))
             refunds = [*refunds, replace(requested_refund, amount_minor=refundable_minor)]
             unaccounted.book("refund", -_sent_minor(refunds), now_ms)
         unaccounted.detail = unaccounted.detail if requested_refund is None else requested_refund.detail
         waiting_minor = sum(refund.amount_minor for refund in refunds if refund.awaits_balance)
+        # If held-back refunds cover all that is left, the organizer has nothing more to decide.
         if 0 < unaccounted.left_minor <= waiting_minor:
             unaccounted.state = UnaccountedState.REFUNDING
         else:
@@ -159,6 +164,7 @@ class UnaccountedWork:
     async def _save(
         self, record: Record[Unaccounted], unaccounted: Unaccounted, *, archive: bool
     ) -> Record[Unaccounted]:
+        """Save the payment and schedule its next poll. After a concurrent change, return that version."""
         saved = await self._store.current.change(
             record, unaccounted, due_ms=self._clock.now_ms() + limits.DAY_MS
         )
