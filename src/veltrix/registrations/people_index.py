@@ -339,7 +339,7 @@ class PeopleIndex:
             ):
                 # Keep counting the registration's tickets, but without its answers.
                 if entry.report_answers is not None:
-                    index.report.add(registration, entry.report_answers, sign=-1)
+                    index.report.add(registration, entry.report_answers, times=-1)
                     index.report.add(registration, ())
                     entry.report_answers = ()
                 entry.text, entry.codes, entry.answers, entry.metadata = "", "", (), ()
@@ -363,7 +363,7 @@ class PeopleIndex:
                 if previous is not None:
                     index.totals.add(previous.registration, previous.statement, sign=-1)
                     if previous.report_answers is not None:
-                        index.report.add(previous.registration, previous.report_answers, sign=-1)
+                        index.report.add(previous.registration, previous.report_answers, times=-1)
                 if registration.status is RegistrationStatus.DELETED:
                     index.entries.pop(registration.id, None)
                     index.movements = None

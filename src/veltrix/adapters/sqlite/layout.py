@@ -1,8 +1,8 @@
 """The tables that an SQL file defines, and how to add them to files of older versions.
 
 Write a new table, column or index into the SQL file only: existing files get it when they are opened. A new
-column must allow NULL or have a default, and must come last. Any other change needs a new `DatabaseKind.version` and
-a migration.
+column must allow NULL or have a default, and must come last. Any other change needs a new
+`DatabaseKind.version` and a migration.
 """
 
 from __future__ import annotations
