@@ -85,6 +85,7 @@ class EventTaskFinder:
                 )
             expiries_ms = []
             if event.status in UPCOMING:
+                # Of the hours in which bank transfers are due, keep those that no grace period follows.
                 hours_ms = sorted(int(hour) * HOUR_MS for hour in totals.counted["transfer_hours"])
                 expiries_ms = [
                     hour_ms for hour_ms in hours_ms if grace_end_ms(event.spec, hour_ms) <= hour_ms
@@ -112,6 +113,7 @@ class EventTaskFinder:
         return [task for task in tasks if task.count], paid_minor, test_mode.get("tickets", 0), expiries_ms
 
     async def _missing_files(self, event: Event) -> Task:
+        """Return the task for orders that have yet to upload a file that the registration form asks for."""
         orders = {order: None async for order, file in active_files(self.ports, event, SEATED) if file.is_due}
         return Task.from_cases(TaskKind.MISSING_FILES, event.id, [*reversed(orders)], event.spec.starts_ms())
 
@@ -131,13 +133,14 @@ class EventTaskFinder:
         """
         owed = await index.find(PeopleQuery(Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))))
         order_ids = [
-            registration
-            for position, registration in enumerate(owed.registrations)
-            if position >= limits.TASK_CASES_MAX or await self._needs_organizer(event, registration)
+            order_id
+            for position, order_id in enumerate(owed.registrations)
+            if position >= limits.TASK_CASES_MAX or await self._needs_organizer(event, order_id)
         ]
         return Task.from_cases(TaskKind.REFUNDS, event.id, order_ids)
 
     async def _needs_organizer(self, event: Event, registration_id: str) -> bool:
+        """Whether a refund needs a person: it is undecided, has failed, or is for money not paid online."""
         registration = await self.ports.queries.registration(registration_id)
         return registration is not None and any(
             line.undecided_minor or line.failed_minor or line.payment.source is not MoneySource.PROVIDER
@@ -172,6 +175,8 @@ class EventTaskFinder:
             invitations = await self._undeliverable_invitations(event)
             yield Task.from_cases(TaskKind.RETURNED_INVITATIONS, event.id, invitations, spec.starts_ms())
         if spec.payment or costs_money(event):
+            # Restoring a backup loses the later bank statements, invoices and refunds. Without a restore,
+            # the counts are 0, and the caller drops these tasks.
             restore = await self.restores.read_tasks(event)
             backup_time_and_zone = restore.backup_at or "", spec.time_zone
             yield Task(

@@ -35,22 +35,22 @@ class Notify(Enum):
 
 @dataclass(frozen=True, slots=True)
 class TaskSpec:
-    """How a kind of task is shown and announced.
-
-    `path` is the page that resolves the task, relative to the event unless it begins with `/console`. `role`
-    is the lowest role that can resolve it. `detail` formats the variable part of its text. A task without an
-    event is hidden from members who are limited to single events, unless it is `visible_to_all`.
-    """
+    """How a kind of task is shown and announced."""
 
     path: str
+    """The page that resolves the task, relative to the event unless it begins with `/console`."""
     role: Role = Role.MANAGER
+    """The lowest role that can resolve the task."""
     urgent: bool = False
     notify: Notify = Notify.ALWAYS
     detail: Callable[[Task, Formatter], str] | None = None
+    """Formats the variable part of the task's text, such as an amount, from `Task.values`."""
     visible_to_all: bool = False
+    """Whether members who are limited to single events see the task, although it has no event."""
 
 
 def _stalled_work_name(task: Task, fmt: Formatter) -> str:
+    """Translate the name of the delayed work. `values` holds its two keys in the text catalogue."""
     group, name = task.values
     return str(texts(fmt.language, "console")["jobs"][group].get(name, name))
 
@@ -96,6 +96,7 @@ class TaskKind(StrEnum):
         kind._value_, kind.spec = value, spec
         return kind
 
+    # Each member is a pair of its name in the API, which becomes its value, and its `spec`.
     MAIL_NOT_SET_UP = "mail_not_set_up", _BROKEN_MAIL
     MAIL_FAILING = "mail_failing", _BROKEN_MAIL
     # The mail server has not accepted some mails yet.
@@ -133,7 +134,7 @@ class TaskKind(StrEnum):
     NO_RELAYS = "no_relays", TaskSpec("", urgent=True)
 
     REFUNDS = "refunds", TaskSpec("/people?payment=refund_owed")
-    # Paid orders have not been refunded yet.
+    # Paid orders of a cancelled event have not been refunded yet.
     MONEY_KEPT = "money_kept", TaskSpec("/actions?action=return_money")
     FAILED_REFUNDS = "failed_refunds", TaskSpec("/payments", urgent=True)
     DISPUTES = "disputes", TaskSpec("/payments", urgent=True)
@@ -155,6 +156,7 @@ class TaskKind(StrEnum):
     # The provider has payments or refunds that Veltrix cannot account for.
     UNACCOUNTED = "unaccounted", TaskSpec("/console/finances/unaccounted")
 
+    # An event offers online payment, but no payment provider is connected.
     NO_ACCOUNT = "no_account", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, urgent=True)
     REFUSED_WEBHOOKS = "refused_webhooks", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, urgent=True)
     DISPUTES_UNREADABLE = "disputes_unreadable", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER)
@@ -164,6 +166,7 @@ class TaskKind(StrEnum):
     REFUSED_PRICE = "refused_price", TaskSpec("/tickets", urgent=True, detail=_refused_price_text)
     # It is too late to pay by bank transfer, and there is no other payment method.
     TRANSFERS_ENDED = "transfers_ended", TaskSpec("/settings#payment", urgent=True)
+    # The organizer issues invoices with VAT, but no priced ticket type has a rate.
     NO_VAT = "no_vat", TaskSpec("/vat", Role.OWNER, urgent=True)
     # Test mode is on.
     PRACTICE = "practice", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, notify=Notify.NEVER)
@@ -172,6 +175,7 @@ class TaskKind(StrEnum):
 
     # The remaining kinds follow the restore of a backup, which loses the changes made since the backup.
     RESTORED = "restored", TaskSpec(RESTORE_PAGE, urgent=True, detail=_lost_period)
+    # Reserved seats whose sale was lost may be sold a second time.
     RESOLD_SEATS = "resold_seats", TaskSpec(RESTORE_PAGE)
     PAUSED_SALES = "paused_sales", TaskSpec(RESTORE_PAGE, urgent=True)
     PAUSED_DRAW = "paused_draw", TaskSpec(RESTORE_PAGE, urgent=True)

@@ -1,4 +1,9 @@
-"""The API's operations across all events: the list of tasks, and the search for people."""
+"""The API's two operations across all of an organizer's events: the to-do list, and the search for people.
+
+Each event has its own search index, which may have to be loaded first. A search therefore goes through the
+events from the latest to the earliest, stops after a few seconds, and returns a cursor from which the client
+continues.
+"""
 
 from __future__ import annotations
 
@@ -105,10 +110,10 @@ class TaskOperations:
         problems=("unknown_event",),
     )
     async def list_tasks(self, request: HttpRequest, key: ApiKey, query: Query) -> OpenTasks:
-        if event := query.get("event", ""):
+        if event_id := query.get("event", ""):
             view = (
-                await self.ports.queries.event(event)
-                if is_id(EVENT, event) and key.can_access_event(event)
+                await self.ports.queries.event(event_id)
+                if is_id(EVENT, event_id) and key.can_access_event(event_id)
                 else None
             )
             if view is None or view.event.organizer != key.organizer:
@@ -119,11 +124,11 @@ class TaskOperations:
         fmt = self._formatter(request)
         base_url = self.settings.current.base_url
         tasks = [
-            public_task(task, listing.views.get(task.event or event), fmt, base_url)
+            public_task(task, listing.views.get(task.event or event_id), fmt, base_url)
             for task in listing.tasks
             if task.is_visible(key)
         ]
-        return OpenTasks(tasks, not listing.outdated_events)
+        return OpenTasks(tasks, complete=not listing.outdated_events)
 
     @Operation(
         "GET",
@@ -140,7 +145,7 @@ class TaskOperations:
     )
     async def search(self, request: HttpRequest, key: ApiKey, query: Query) -> SearchResult:
         text = query.get("q", "")
-        result = SearchResult([])
+        result = SearchResult(events=[])
         monotonic_s = self.ports.clock.monotonic_s
         if len(text) > limits.SEARCH_TEXT_MAX_CHARS:
             raise invalid_query("q", "too_long", most=limits.SEARCH_TEXT_MAX_CHARS)
@@ -148,13 +153,13 @@ class TaskOperations:
         deadline_s = monotonic_s() + limits.SEARCH_ALL_S
         if not search_words(text):
             return result
-        events = {
+        events_by_sort_key = {
             f"{view.event.spec.starts_local} {view.event.id}": view.event
             async for view in all_events(self.ports.queries, key.organizer)
             if key.can_access_event(view.event.id)
         }
-        for position, event in sorted(events.items(), reverse=True):
-            if cursor and position > cursor:
+        for sort_key, event in sorted(events_by_sort_key.items(), reverse=True):
+            if cursor and sort_key > cursor:  # an earlier request has searched this event
                 continue
             async with self.indexes.open(event.id) as index:
                 matches = await index.find(
@@ -162,8 +167,10 @@ class TaskOperations:
                 )
                 invited = await self._matching_invitations(event, index, text) if matches.complete else []
             is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= limits.SEARCH_ALL_EVENTS
-            if not matches.complete or (is_limit_reached and position != cursor):
-                result.next_cursor = encode_cursor("search", key.organizer, position)
+            # Leave this event to the next request if its index is still loading, or a limit is reached.
+            # The limits do not apply to the cursor's own event, so that the search always advances.
+            if not matches.complete or (is_limit_reached and sort_key != cursor):
+                result.next_cursor = encode_cursor("search", key.organizer, sort_key)
                 break
             if (orders := await self._orders(matches.registrations)) or invited:
                 label = event_label(event, self._formatter(request))
@@ -171,6 +178,7 @@ class TaskOperations:
         return result
 
     async def _orders(self, ids: tuple[str, ...]) -> list[FoundOrder]:
+        """Load the orders with their contacts' names, omitting those whose personal data was erased."""
         registrations = [
             order for order_id in ids if (order := await self.ports.queries.registration(order_id))
         ]

@@ -1,4 +1,9 @@
-"""Finds the to-do items (tasks) whose causes are cheap to read for all of an organizer's events at once."""
+"""Finds the to-do items (tasks) whose causes are cheap to read for all of an organizer's events at once.
+
+`TaskList` calls `find` for every listing. A task groups the cases of one kind, as in "2 disputes to answer",
+and belongs to one event, or to the whole organization if its event id is empty. The caller drops tasks with a
+count of 0, so the finders yield counts without checking them.
+"""
 
 from __future__ import annotations
 
@@ -48,6 +53,7 @@ _STALLED_PAGES: Final = {
     WorkKind.BOUNCES: TaskKind.INBOX_FAILING.spec.path,
     WorkKind.REFUND_FILE: "/payments",
 }
+"""The console page to which the task for each kind of delayed background work links."""
 
 
 @dataclass(frozen=True)
@@ -114,9 +120,7 @@ class OrganizationTaskFinder:
             yield Task(TaskKind[pause.upper()], event.id)
 
     async def _stalled_work(self, organizer: str) -> AsyncIterator[Task]:
-        """Yield a task for each event and kind of stalled background work, linking to the oldest stalled
-        item.
-        """
+        """Yield a task for each event and kind of stalled background work, linking to its oldest item."""
         # The key is the event id, followed by the group and name of the work's label in the text catalogue.
         paths = defaultdict[tuple[str, str, str], list[str]](list)
         for stall in await self.stalls.of_organizer(organizer):
@@ -124,15 +128,15 @@ class OrganizationTaskFinder:
                 paths[stall.event, "kinds", job.value.kind].append(f"/jobs/{stall.id}")
             else:
                 paths[stall.event, "work", stall.kind.value].append(_STALLED_PAGES.get(stall.kind, ""))
-        for (event, group, name), pages in paths.items():
-            yield Task(TaskKind.STALLED, event, len(pages), values=(group, name), path=pages[0])
+        for (event_id, group, name), pages in paths.items():
+            yield Task(TaskKind.STALLED, event_id, len(pages), values=(group, name), path=pages[0])
 
     async def _webhook_tasks(self, organizer: str) -> AsyncIterator[Task]:
         endpoints = await self.notification.notification_settings.endpoints(organizer)
         if enabled := [endpoint.id for endpoint in endpoints if endpoint.enabled]:
             targets = await self.notification.deliveries.targets(enabled)
             disabled = [target.name for target in targets if target.state is TargetState.DISABLED]
-            yield Task.from_cases(TaskKind.WEBHOOKS_DISABLED, "", disabled)
+            yield Task.from_cases(TaskKind.WEBHOOKS_DISABLED, event="", cases=disabled)
 
     async def _upload_tasks(self, organizer: str, upcoming: Sequence[EventView]) -> AsyncIterator[Task]:
         events = [view.event for view in upcoming if view.event.spec.form.file_keys]
@@ -145,46 +149,51 @@ class OrganizationTaskFinder:
 
         An unmatched transfer is due when its event starts.
         """
+        # Both are keyed by (task kind, event id). `deadlines` has each case's deadline, or 0 if it has none.
         deadlines = defaultdict[tuple[TaskKind, str], dict[str, int]](dict)
         refund_orders = defaultdict[tuple[TaskKind, str], set[str]](set)
         for payment in await self.payments.problems.list_indexed(organizer):
-            event = payment.document.event
+            event_id = payment.document.event
             for problem in await self.payments.problems.open_problems(payment):
                 if problem == DISPUTE:
-                    deadlines[TaskKind.DISPUTES, event][payment.id] = payment.value.respond_by_ms
+                    deadlines[TaskKind.DISPUTES, event_id][payment.id] = payment.value.respond_by_ms
                 elif problem == LOST_DISPUTE:
-                    deadlines[TaskKind.LOST_DISPUTES, event][payment.id] = 0
+                    deadlines[TaskKind.LOST_DISPUTES, event_id][payment.id] = 0
                 else:
-                    deadlines[TaskKind.FAILED_REFUNDS, event][f"{payment.id}/{problem}"] = 0
-                    refund_orders[TaskKind.FAILED_REFUNDS, event].update(
+                    # Any other problem is the id of a failed refund.
+                    deadlines[TaskKind.FAILED_REFUNDS, event_id][f"{payment.id}/{problem}"] = 0
+                    refund_orders[TaskKind.FAILED_REFUNDS, event_id].update(
                         refund.registration for refund in payment.value.refunds if refund.id == problem
                     )
         specs = {view.event.id: view.event.spec for view in upcoming}
         for unmatched_payment in deduplicate_by_payment(await self.unmatched.list_open(organizer)):
-            event = unmatched_payment.document.event
+            event_id = unmatched_payment.document.event
             lacks_reference = unmatched_payment.value.reason is Reason.NO_REFERENCE
             kind = TaskKind.NO_REFERENCE if lacks_reference else TaskKind.UNCLEAR_PAYMENTS
-            deadlines[kind, event][unmatched_payment.id] = specs[event].starts_ms() if event in specs else 0
+            deadlines[kind, event_id][unmatched_payment.id] = (
+                specs[event_id].starts_ms() if event_id in specs else 0
+            )
+        # Payments or refunds that the provider has, but Veltrix cannot account for.
         for records in reversed(await self.unaccounted.unsettled(organizer)):
             deadlines[TaskKind.UNACCOUNTED, ""][records[0].id] = 0
         now_ms = self.ports.clock.now_ms()
-        for (kind, event), deadline_by_case in deadlines.items():
+        for (kind, event_id), deadline_by_case in deadlines.items():
             next_ms = min((due_ms for due_ms in deadline_by_case.values() if due_ms > now_ms), default=0)
-            task = Task.from_cases(kind, event, list(deadline_by_case), next_ms)
-            yield msgspec.structs.replace(task, refunds_of=frozenset(refund_orders[kind, event]))
+            task = Task.from_cases(kind, event_id, list(deadline_by_case), next_ms)
+            yield msgspec.structs.replace(task, refunds_of=frozenset(refund_orders[kind, event_id]))
 
     async def _waiting_refunds(self, organizer: str) -> AsyncIterator[Task]:
-        """Yield the tasks for refunds that are delayed because the balance at the payment provider is too
-        low.
+        """Yield the tasks for refunds that wait because the balance at the payment provider is too low.
 
-        All events share the balance, so a task links to the event of the first affected payment.
+        The organizer should top up the balance, or stop a refund whose money was already charged back. All
+        events share the balance, so a task links to the event of the first affected payment.
         """
         amounts = defaultdict[tuple[TaskKind, str, str], dict[str, int]](dict)
         for entry in await self.payments.problems.waiting.entries(organizer):
-            value = entry.value
-            kind = TaskKind.STOP_REFUNDS if value.disputed_minor else TaskKind.TOP_UP
-            amounts[kind, value.provider, value.currency][entry.id] = (
-                value.disputed_minor or value.amount_minor
+            waiting = entry.value
+            kind = TaskKind.STOP_REFUNDS if waiting.disputed_minor else TaskKind.TOP_UP
+            amounts[kind, waiting.provider, waiting.currency][entry.id] = (
+                waiting.disputed_minor or waiting.amount_minor
             )
         for (kind, provider, currency), by_payment in amounts.items():
             path = TaskKind.UNACCOUNTED.spec.path
@@ -223,6 +232,9 @@ class OrganizationTaskFinder:
                 yield Task(TaskKind.REFUSED_PRICE, event.id, values=values, amount_minor=refusal.price_minor)
 
     async def _vat_tasks(self, organizer: str, paid_events: Sequence[Event]) -> AsyncIterator[Task]:
+        """Yield a task for each open event without VAT rates, unless the organizer is exempt or issues
+        receipts.
+        """
         if not await self.invoice_details.exist(organizer):
             return
         details = await self.invoice_details.load(organizer)
@@ -231,24 +243,22 @@ class OrganizationTaskFinder:
                 yield Task(TaskKind.NO_VAT, event.id)
 
     def _sale_tasks(self, view: EventView) -> Iterator[Task]:
-        """Yield the tasks for problems with an event's ticket sale or draw.
-
-        An unsupported pair is two features that do not work together. The beacon is the public source of
-        randomness for a draw, and is fetched through relays.
-        """
+        """Yield the tasks for problems with an event's ticket sale or draw (ticket lottery)."""
         event = view.event
         spec = view.event.spec
         now_ms = self.ports.clock.now_ms()
         if event.status is EventStatus.OPEN:
-            yield Task(TaskKind.TURNED_AWAY, event.id, view.counters.turned_away(now_ms))
-            yield Task(TaskKind.UNSELLABLE_SLOTS, event.id, unsellable_slot_places(spec))
-            yield Task(TaskKind.UNSELLABLE_SEATS, event.id, unsellable_seats(spec))
+            yield Task(TaskKind.TURNED_AWAY, event.id, count=view.counters.turned_away(now_ms))
+            yield Task(TaskKind.UNSELLABLE_SLOTS, event.id, count=unsellable_slot_places(spec))
+            yield Task(TaskKind.UNSELLABLE_SEATS, event.id, count=unsellable_seats(spec))
             terms = spec.payment
             only_transfer = terms.transfer if terms and terms.online is None and not terms.at_door else None
             if only_transfer and costs_money(event) and not offers_transfer(spec, now_ms):
                 yield Task(TaskKind.TRANSFERS_ENDED, event.id)
-        for pair in unsupported_pairs(spec):
+        for pair in unsupported_pairs(spec):  # two features that do not work together
             yield Task(TaskKind.UNSUPPORTED_PAIR, event.id, values=(pair.code,))
+        # A draw fetches public randomness (the beacon) from relay servers. Relays that stay silent for too
+        # long count as missing.
         if event.is_beacon_overdue(now_ms):
             yield Task(TaskKind.BEACON_OVERDUE, event.id)
         needs_beacon = spec.draw and spec.draw.beacon and (not event.draw or event.draw.awaited_round)

@@ -1,7 +1,10 @@
-"""Builds an organizer's to-do list of tasks.
+"""Builds an organizer's to-do list of tasks, such as "3 applications to answer".
 
-Tasks that need queries for each event are stored in a snapshot. They are recomputed after the
-event publishes a fact, the record of a committed change. Tasks whose causes publish no fact are polled.
+Querying every event for each listing would be slow, so each event's tasks are cached in a `Snapshot`, with
+the log position up to which they are current. Suppose that a snapshot has `next_offset` 100. When a fact (the
+record of a change) arrives for that event at offset 120, the snapshot is outdated and gets recomputed. Tasks
+whose causes publish no fact, such as bounced mails, are polled instead.
+
 Snapshots are only a cache: if they are missing, as after an upgrade, all tasks are computed again.
 """
 
@@ -68,16 +71,18 @@ def _by_urgency(tasks: Iterable[Task]) -> list[Task]:
     tasks out of view.
     """
     by_deadline = sorted(tasks, key=lambda task: task.deadline_ms or math.inf)
-    first = {task.kind: task for task in reversed(by_deadline)}
-    return sorted(by_deadline, key=lambda task: (not task.kind.spec.urgent, task is not first[task.kind]))
+    first_of_kind = {task.kind: task for task in reversed(by_deadline)}
+    return sorted(
+        by_deadline, key=lambda task: (not task.kind.spec.urgent, task is not first_of_kind[task.kind])
+    )
 
 
 def _deduplicate_refunds(tasks: list[Task]) -> Iterator[Task]:
     """Remove from the owed refunds those that another task already lists as failed."""
-    covered = {registration for task in tasks for registration in task.refunds_of}
+    failed_ids = {registration for task in tasks for registration in task.refunds_of}
     for task in tasks:
         if task.kind is TaskKind.REFUNDS:
-            cases = tuple(case for case in task.cases if case not in covered)
+            cases = tuple(case for case in task.cases if case not in failed_ids)
             yield msgspec.structs.replace(task, cases=cases, count=task.count - len(task.cases) + len(cases))
         else:
             yield task
@@ -102,6 +107,10 @@ class TaskList:
         self.changed_organizers: set[str] = set()
 
     def apply_fact(self, numbered: NumberedFact) -> None:
+        """Note that an event has changed.
+
+        At the size limit, forget all earlier facts and treat them as lost.
+        """
         if len(self._last_facts) >= limits.TASK_EVENTS_FOLLOWED_MAX:
             self._last_facts.clear()
             self.note_lost_facts()
@@ -129,45 +138,49 @@ class TaskList:
     async def of_organizer(self, organizer: str) -> TaskListing:
         """List all of an organizer's tasks while an HTTP request waits.
 
-        Changed events and events with polled tasks are refreshed only until `TASK_REQUEST_S` has passed.
+        Changed events and events with polled tasks are refreshed, oldest snapshot first, until
+        `TASK_REQUEST_S` has passed.
         """
         views = [view async for view in all_events(self._queries, organizer)]
         stored = await self._load(organizer)
         deadline_s = self._clock.monotonic_s() + limits.TASK_REQUEST_S
-        changes = {}
+        new_snapshots = {}
         for view in sorted(views, key=lambda view: stored.get(view.event.id, _EMPTY_SNAPSHOT).counted_ms):
             old = stored.get(view.event.id, _EMPTY_SNAPSHOT)
             recompute = self._is_outdated(view, old)
             is_due = (recompute or old.polled) and self._clock.monotonic_s() < deadline_s
             if is_due and (new := await self._refresh(view, old, recompute=recompute)) != old:
-                changes[view.event.id] = new
-        await self._save(organizer, changes)
-        return await self._listing(organizer, views, stored | changes)
+                new_snapshots[view.event.id] = new
+        await self._save(organizer, new_snapshots)
+        return await self._listing(organizer, views, stored | new_snapshots)
 
     async def review(self, organizer: str, throttle: Callable[[], Awaitable[None]]) -> TaskListing:
-        """List the tasks in the background: poll every event, and catch up on facts that this process
-        missed.
+        """List the tasks in the background: poll every event, and catch up on missed facts.
+
+        Recomputing has a time budget, so upcoming events come first.
         """
         views = [view async for view in all_events(self._queries, organizer)]
         stored = await self._load(organizer)
         elapsed_s = 0.0
-        changes = {}
+        new_snapshots = {}
         for view in sorted(views, key=lambda view: view.event.status not in UPCOMING):
             old = stored.get(view.event.id, _EMPTY_SNAPSHOT)
             began_s = self._clock.monotonic_s()
             recompute = elapsed_s < limits.TASK_REVIEW_S and self._should_recompute(view, old)
             if (new := await self._refresh(view, old, recompute=recompute)) != old:
-                changes[view.event.id] = new
+                new_snapshots[view.event.id] = new
             if recompute:
                 await throttle()
                 elapsed_s += self._clock.monotonic_s() - began_s
-        await self._save(organizer, changes)
-        return await self._listing(organizer, views, stored | changes)
+        await self._save(organizer, new_snapshots)
+        return await self._listing(organizer, views, stored | new_snapshots)
 
     def _is_outdated(self, view: EventView, snapshot: Snapshot) -> bool:
-        offset, _ = self._last_facts.get(view.event.id, (-1, 0))
-        # Outdated means that a fact arrived after the snapshot, and the view is at another log position.
-        return offset >= snapshot.next_offset != view.next_offset
+        """Whether a fact arrived after the snapshot, or the event has no snapshot yet (offset -1)."""
+        last_fact_offset, _ = self._last_facts.get(view.event.id, (-1, 0))
+        # A view that is still at the snapshot's position does not include that fact, so recomputing must
+        # wait.
+        return last_fact_offset >= snapshot.next_offset != view.next_offset
 
     def _should_recompute(self, view: EventView, snapshot: Snapshot) -> bool:
         """Return whether to recompute an event's tasks now.

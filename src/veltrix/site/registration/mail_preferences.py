@@ -1,10 +1,12 @@
-"""Mail preferences: the pages behind the unsubscribe link and on a registration, and the API.
+"""The pages and the API with which a person turns optional mails, such as reminders, on and off.
 
-GET changes nothing, because mail scanners open all links. A POST takes effect immediately, without a login;
-mail clients send one for their own unsubscribe button (RFC 8058).
+The unsubscribe link of a mail (`/u/…`) proves that its reader owns the address. GET changes nothing, because
+mail scanners open all links. A POST takes effect immediately, without a login; mail clients send one for
+their own unsubscribe button (RFC 8058). Unsubscribing stores a `Suppression` for the category and the
+address's hash.
 
-A registration's link cannot change preferences, because anybody can register with another person's address.
-Its page only shows them, and can send a mail that contains the unsubscribe link.
+A registration's link (`/r/…`) cannot change preferences, because anybody can register with another person's
+address. Its page only shows them, and can send a mail that contains the unsubscribe link.
 """
 
 from __future__ import annotations
@@ -95,29 +97,32 @@ class MailPreferencePages:
     @_preferences_page("GET", _UNSUBSCRIBE_ROUTE, "unsubscribePage", Audience.SUBSCRIBER)
     async def show_by_token(self, request: HttpRequest) -> HttpResponse:
         """The page behind the unsubscribe link of a mail."""
-        organizer, addresses = self._recipient_from_token(request)
-        return await self._render(request, organizer, addresses, _unsubscribe_path(request))
+        organizer, email_hashes = self._recipient_from_token(request)
+        return await self._render(request, organizer, email_hashes, _unsubscribe_path(request))
 
     @_preferences_page("POST", _UNSUBSCRIBE_ROUTE, "unsubscribe", Audience.SUBSCRIBER)
     async def unsubscribe(self, request: HttpRequest) -> HttpResponse:
         """Save a choice from the page, or from a mail client's one-click unsubscribe button."""
-        organizer, addresses = self._recipient_from_token(request)
+        organizer, email_hashes = self._recipient_from_token(request)
         content_type = media_type(request.headers.get(b"content-type"))
         if content_type:
             require_media_type(request.headers.get(b"content-type"), _FORM_MEDIA_TYPES)
-        raw = await request.body(self._settings.current.body_max_bytes)
-        if _ONE_CLICK_FIELD in raw and _ONE_CLICK in raw:
-            await self._set_subscription(organizer, addresses, request.params["category"], subscribed=False)
-            return await self._render(request, organizer, addresses, _unsubscribe_path(request), done=STOP)
-        return await self._save_form(request, raw, organizer, addresses, _unsubscribe_path(request))
+        raw_body = await request.body(self._settings.current.body_max_bytes)
+        # Searching the bytes finds the mail client's field in either form encoding.
+        if _ONE_CLICK_FIELD in raw_body and _ONE_CLICK in raw_body:
+            await self._set_subscription(
+                organizer, email_hashes, request.params["category"], subscribed=False
+            )
+            return await self._render(request, organizer, email_hashes, _unsubscribe_path(request), done=STOP)
+        return await self._save_form(request, raw_body, organizer, email_hashes, _unsubscribe_path(request))
 
     @_preferences_page("GET", "/r/{link}/mail", "mailChoicesPage", Audience.HOLDER)
     async def show_by_link(self, request: HttpRequest) -> HttpResponse:
         """Show the preferences behind a registration's link, read-only."""
         access = await self._registrations.resolve_for_page(request)
-        organizer, addresses = await self._recipient_from_link(access)
+        organizer, email_hashes = await self._recipient_from_link(access)
         return await self._render(
-            request, organizer, addresses, f"/r/{access.link}/mail", back=f"/r/{access.link}"
+            request, organizer, email_hashes, f"/r/{access.link}/mail", back=f"/r/{access.link}"
         )
 
     @_preferences_page("POST", "/r/{link}/mail", "mailChoicesForm", Audience.HOLDER)
@@ -142,8 +147,8 @@ class MailPreferencePages:
         problems=(*REGISTRATION_READ_ERRORS, "person_erased"),
     )
     async def read(self, access: RegistrationAccess) -> Preferences:
-        organizer, addresses = await self._recipient_from_link(access)
-        return Preferences(await self._subscriptions(organizer, addresses))
+        organizer, email_hashes = await self._recipient_from_link(access)
+        return Preferences(await self._subscriptions(organizer, email_hashes))
 
     @Operation(
         "PATCH",
@@ -168,29 +173,31 @@ class MailPreferencePages:
             expected = {"expected": ", ".join(CATEGORIES)}
             raise invalid_body(*(FieldFault("/categories", "wrong_value", expected) for _ in unknown[:1]))
         access = await self._registrations.resolve(request)
-        organizer, addresses = await self._recipient_from_link(access)
+        organizer, email_hashes = await self._recipient_from_link(access)
         for category, subscribed in body.categories.items():
-            await self._set_subscription(organizer, addresses, category, subscribed=subscribed)
-        return Preferences(await self._subscriptions(organizer, addresses))
+            await self._set_subscription(organizer, email_hashes, category, subscribed=subscribed)
+        return Preferences(await self._subscriptions(organizer, email_hashes))
 
     def _recipient_from_token(self, request: HttpRequest) -> tuple[str, list[str]]:
         """The organizer and address hash of an unsubscribe link. Raises `Problem` unknown_choice."""
         organizer, category = request.params["organizer"], request.params["category"]
-        address = self._signer.read_unsubscribe_token(request.params["token"], organizer, category)
-        if address is None or category not in _OPTIONAL_CATEGORIES:
+        email_hash = self._signer.read_unsubscribe_token(request.params["token"], organizer, category)
+        if email_hash is None or category not in _OPTIONAL_CATEGORIES:
             raise Problem("unknown_choice")
-        return organizer, [address]
+        return organizer, [email_hash]
 
     async def _recipient_from_link(self, access: RegistrationAccess) -> tuple[str, list[str]]:
         """Return the organizer and the keyed hashes of the link holder's e-mail address.
 
-        Hashes of older normalized forms of the address come last.
+        The first hash is the current one, under which new suppressions are stored. The others find
+        suppressions that were stored when addresses were normalized differently.
         """
         organizer = access.cached_event.event.organizer
         email = await self._email_of_link(access)
         return organizer, address_hashes(self._hashes, organizer, stored_email_forms(email))
 
     async def _email_of_link(self, access: RegistrationAccess) -> str:
+        """Return the contact's address, or the attendee's if the link is for one ticket (`access.seat`)."""
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
         person = personal_data.person if access.seat is None else personal_data.seats.get(access.seat)
         if person is None:
@@ -198,36 +205,38 @@ class MailPreferencePages:
         return person.email
 
     async def _save_form(
-        self, request: HttpRequest, raw: bytes, organizer: str, addresses: Sequence[str], path: str
+        self, request: HttpRequest, raw_body: bytes, organizer: str, email_hashes: Sequence[str], path: str
     ) -> HttpResponse:
-        values = read_form(raw)
+        values = read_form(raw_body)
         category, choice = values.get("category", ""), values.get("choice", "")
         if category not in _OPTIONAL_CATEGORIES or choice not in (STOP, RECEIVE):
             raise invalid_body()
-        await self._set_subscription(organizer, addresses, category, subscribed=choice == RECEIVE)
+        await self._set_subscription(organizer, email_hashes, category, subscribed=choice == RECEIVE)
         return self._pages.redirect(request, path, f"&done={choice}")
 
     async def _set_subscription(
-        self, organizer: str, addresses: Sequence[str], category: str, *, subscribed: bool
+        self, organizer: str, email_hashes: Sequence[str], category: str, *, subscribed: bool
     ) -> None:
-        """Subscribe to or unsubscribe from a category. Suppressions by the organizer or after a bounce are
-        not removed."""
+        """Subscribe to or unsubscribe from a category.
+
+        Subscribing undoes only the person's own choice, not a suppression by the organizer or after a bounce.
+        """
         notification_settings = self._notification_ports.notification_settings
         if not subscribed:
             now_ms = self._clock.now_ms()
             await notification_settings.suppress(
-                [Suppression(organizer, addresses[0], category, Reason.UNSUBSCRIBE, now_ms)]
+                [Suppression(organizer, email_hashes[0], category, Reason.UNSUBSCRIBE, now_ms)]
             )
             return
-        for suppression in await suppressions_of(self._notification_ports, organizer, addresses):
+        for suppression in await suppressions_of(self._notification_ports, organizer, email_hashes):
             if suppression.category == category and suppression.reason is Reason.UNSUBSCRIBE:
                 await notification_settings.unsuppress(organizer, suppression.address, category)
 
-    async def _subscriptions(self, organizer: str, addresses: Sequence[str]) -> dict[str, bool]:
+    async def _subscriptions(self, organizer: str, email_hashes: Sequence[str]) -> dict[str, bool]:
         """Whether the address receives each category."""
         suppressed = {
             suppression.category
-            for suppression in await suppressions_of(self._notification_ports, organizer, addresses)
+            for suppression in await suppressions_of(self._notification_ports, organizer, email_hashes)
         }
         return {category: category not in suppressed for category in CATEGORIES}
 
@@ -235,27 +244,31 @@ class MailPreferencePages:
         self,
         request: HttpRequest,
         organizer: str,
-        addresses: Sequence[str],
+        email_hashes: Sequence[str],
         path: str,
         *,
         back: str = "",
         done: str = "",
     ) -> HttpResponse:
+        """Render the preferences with a form that posts to `path`.
+
+        `back` is the path of the registration's page, if any, and `done` selects the confirmation message.
+        """
         await self._pages.load_branding(request, organizer)
         language = self._pages.language(request)
         if not done:
             done = lenient_query(request.scope).get("done", "")
-        recipient = (organizer, addresses[0])
-        suppressions = await suppressions_of(self._notification_ports, organizer, addresses)
+        recipient = (organizer, email_hashes[0])
+        suppressions = await suppressions_of(self._notification_ports, organizer, email_hashes)
         receives_nothing = any(suppression.category == EVERY_CATEGORY for suppression in suppressions)
         if not receives_nothing:
             receives_nothing = recipient in await self._notification_ports.deliveries.bounced([recipient])
-        locked = {
+        locked_categories = {
             suppression.category
             for suppression in suppressions
             if suppression.reason is not Reason.UNSUBSCRIBE
         }
-        suppressed = {suppression.category for suppression in suppressions}
+        suppressed_categories = {suppression.category for suppression in suppressions}
         return self._pages.page(
             request,
             "mail_preferences.html",
@@ -265,7 +278,11 @@ class MailPreferencePages:
             nothing=receives_nothing,
             said=texts(language, "pages").get(f"mail_done_{done}", ""),
             categories=[
-                {"key": category, "on": category not in suppressed, "fixed": category in locked}
+                {
+                    "key": category,
+                    "on": category not in suppressed_categories,
+                    "fixed": category in locked_categories,
+                }
                 for category in (
                     (INVITATIONS,) if request.params.get("category") == INVITATIONS else CATEGORIES
                 )

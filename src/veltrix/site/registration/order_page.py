@@ -1,8 +1,12 @@
-"""Lays out the order page: tickets, payment request, menu and cancellation ("give back") options.
+"""Lays out the page on which a buyer sees their order: tickets, payment request, menu and cancellation
+options.
 
-Templates fix some names in the view models: `seats` are tickets, `spots` are reserved seats, `back` is the
-refund on cancellation, and a `TicketView` has its code in `ticket` and its position in `place`. A booking is
-a set of orders for several dates (occurrences) of a series.
+The input is a `RegistrationPageView`, whose texts and amounts are already formatted and whose `seats` are the
+tickets. The builder decides what goes where. For example, an order that awaits a bank transfer begins with
+the request to pay; once paid, it shows a card with a QR code for each ticket.
+
+If the buyer bought several dates of a series together (a booking), each date has its own order and page, but
+payment and cancellation may cover all dates.
 """
 
 from __future__ import annotations
@@ -81,10 +85,7 @@ class CancellationOption(NamedTuple):
 
 
 class MenuItem(NamedTuple):
-    """An item of the order's menu.
-
-    `path` is relative to the order's link; `post` has form fields to submit.
-    """
+    """An item of the order's menu. `path` is relative to the order's link."""
 
     label: str
     path: str
@@ -92,34 +93,34 @@ class MenuItem(NamedTuple):
     hint: str = ""
     dialog: bool = True
     post: Mapping[str, int] | None = None
+    """The form fields to submit, if the item is a button."""
     danger: bool = False
 
 
 class OrderPage(NamedTuple):
-    """The layout of the order page.
-
-    - `asks_first`: the tickets depend on payment, so `request` is the heading.
-    - `money`: the phrases of the payment summary.
-    - `money_dates`: the number of occurrences that the summary covers, if worth stating.
-    - `ticket_count`: the tickets of all occurrences.
-    - `dialogs`: the dialog paths that may be opened.
-    - `ends_ms`: the end of the event.
-    """
+    """The layout of the order page."""
 
     heading: str
     ticket_count: int
+    """The number of tickets, on all dates of a booking."""
     cards: list[TicketCard]
     lines: list[TicketLine]
     request: PaymentRequest | None
     asks_first: bool
+    """Whether the tickets depend on payment, so that `request` is the heading."""
     money: list[str]
+    """The phrases of the payment summary."""
     money_dates: int
+    """The number of dates that the summary covers; 0 if that is not worth stating."""
     give_back: list[CancellationOption]
     give_back_title: str
     menu: list[MenuItem]
     dialogs: frozenset[str]
+    """The paths of the dialogs that may be opened."""
     ends_ms: int
+    """The end of the event."""
     spots: str
+    """The label of the order's reserved seats."""
     spot_warnings: list[str]
     may_choose_spots: bool
 
@@ -148,11 +149,7 @@ They are replaced with placeholders, so that similar orders can share a cached p
 
 
 class OrderPageBuilder:
-    """Builds an `OrderPage`.
-
-    `parts` holds the page sections of other features: `card` (the pass, a ticket for several visits),
-    `together` (the booking), `other_dates` (rebooking) and `unreached` (attendees whose mail bounced).
-    """
+    """Builds an `OrderPage`. `parts` holds the page sections that other features have loaded."""
 
     def __init__(
         self,
@@ -169,11 +166,12 @@ class OrderPageBuilder:
         self._fmt = fmt
         self._text = texts(fmt.language, "pages")
         self._booking = parts["together"]
-        self._active_occurrences = self._booking and self._booking.active
+        self._active_dates = self._booking and self._booking.active
         rebooking = parts["other_dates"]
         # `instead` is the replacement of an order that was rebooked.
         self._is_rebooked = view.status == "cancelled" and bool(rebooking and rebooking["instead"])
-        self._tickets = [] if parts["card"] else view.seats  # a pass is not scanned at the door
+        # The "card" section is set if the order bought a multi-visit pass, which is not scanned at the door.
+        self._tickets = [] if parts["card"] else view.seats
         self._active_tickets = [ticket for ticket in self._tickets if ticket.active]
 
     def build(self, colour: str, validity: ValidityLookup) -> OrderPage:
@@ -183,28 +181,30 @@ class OrderPageBuilder:
         menu = list(self._menu(cancellations))
         dialogs = {item.path for item in menu if item.dialog}
         order = self._access.registration
+        # `access.seat` is set if the link shows only one attendee's ticket.
         shows_seats = self._event.spec.hall is not None and self._access.seat is None
         return OrderPage(
-            self._heading(),
-            self._active_occurrences.ticket_count
-            if self._active_occurrences
+            heading=self._heading(),
+            ticket_count=self._active_dates.ticket_count
+            if self._active_dates
             else _ticket_count(self._view.seats),
-            self._cards(colour, validity),
-            [] if self._is_rebooked else list(self._lines(with_active=not must_pay_first)),
-            request,
-            must_pay_first,
-            self._payment_summary(request),
-            self._summary_date_count(request),
-            cancellations,
-            self._cancellation_title(),
-            menu,
-            frozenset(dialogs | {"friend"} if self._sections["unreached"] else dialogs),
-            self._event.spec.ends_ms(),
-            ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._fmt.language)
+            cards=self._cards(colour, validity),
+            lines=[] if self._is_rebooked else list(self._lines(with_active=not must_pay_first)),
+            request=request,
+            asks_first=must_pay_first,
+            money=self._payment_summary(request),
+            money_dates=self._summary_date_count(request),
+            give_back=cancellations,
+            give_back_title=self._cancellation_title(),
+            menu=menu,
+            # The "friend" dialog is for attendees whose mail has bounced ("unreached").
+            dialogs=frozenset(dialogs | {"friend"} if self._sections["unreached"] else dialogs),
+            ends_ms=self._event.spec.ends_ms(),
+            spots=ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._fmt.language)
             if shows_seats
             else "",
-            seat_warnings(order, self._event.spec) if shows_seats else [],
-            self._event.spec.choose_spots and self._view.may_change,
+            spot_warnings=seat_warnings(order, self._event.spec) if shows_seats else [],
+            may_choose_spots=self._event.spec.choose_spots and self._view.may_change,
         )
 
     def _heading(self) -> str:
@@ -214,8 +214,9 @@ class OrderPageBuilder:
         return str(self._text["status_pass"]) if is_pass else self._view.status_text
 
     def _display_name(self, ticket: TicketView) -> str:
-        """Return the attendee's name, else the buyer's for donations and the first ticket, else a numbered
-        label.
+        """Return the attendee's name, or else a label with the ticket's position (`place`) in the order.
+
+        Unnamed donations and an unnamed first ticket get the buyer's name.
         """
         first = next((other for other in self._active_tickets if not other.is_donation), None)
         is_buyers_ticket = ticket.is_donation or ticket is first
@@ -223,12 +224,13 @@ class OrderPageBuilder:
         return name or str(self._text["seat"].format(number=ticket.place))
 
     def _cards(self, colour: str, validity: ValidityLookup) -> list[TicketCard]:
+        """Return a card for each ticket that has a code to scan (`TicketView.ticket`)."""
         tickets = [ticket for ticket in self._tickets if ticket.ticket]
         cards = []
         cover = event_cover(self._event, colour) if tickets else ""
         spec = self._event.spec
         registration = self._access.registration
-        for number, ticket in enumerate(tickets, 1):
+        for card_number, ticket in enumerate(tickets, 1):
             if spec.has_own_schedules:
                 caption = scheduled_validity(spec, registration, ticket.number, self._fmt).words
             else:
@@ -237,18 +239,18 @@ class OrderPageBuilder:
                 has_gaps = tickets[-1].place > len(tickets)  # avoids "Ticket 3 of 2" after a cancellation
                 label = self._text["seat" if has_gaps else "ticket_of"]
                 caption += " · " + label.format(number=ticket.place, count=len(tickets))
-            if number == 2:
+            if card_number == 2:
                 cover = _GRADIENT.sub("", cover)  # its id may occur only once in a page
             cards.append(TicketCard(ticket, ticket.attendee or self._view.name, caption, cover))
         return cards
 
     def _lines(self, *, with_active: bool) -> Iterator[TicketLine]:
         is_open = self._view.status not in ("cancelled", "expired", "declined")
-        free = self._fmt.price(0, "")
+        free_label = self._fmt.price(0, "")
         for ticket in self._tickets:
             if not ticket.ticket and (with_active or not ticket.active):
                 price = (
-                    ticket.included_prices(free)
+                    ticket.included_prices(free_label)
                     if self._view.status in _WITHDRAW_TEXTS and ticket.active
                     else ""
                 )
@@ -262,8 +264,8 @@ class OrderPageBuilder:
     def _payment_request(self) -> PaymentRequest | None:
         """Return the payment request, or None if nothing is due.
 
-        For a booking (orders for several occurrences), the request covers all occurrences, unless only this
-        occurrence can be paid online or by bank transfer.
+        For a booking, the request covers all dates, unless only this date can be paid online or by bank
+        transfer.
         """
         payment = self._view.payment
         booking = self._booking
@@ -272,11 +274,11 @@ class OrderPageBuilder:
         single_date_request = None
         at_door = payment is not None and payment.at_door
         if payment is not None and needs_mail_code(self._access.registration):
-            # An order with an unconfirmed address is at first held for minutes, too short for a bank
-            # transfer.
+            # Until its address is confirmed, an order is held for minutes, too short for a bank transfer. The
+            # hold is longer if the organizer asked for the confirmation later.
             transfer = payment.transfer if was_asked_to_confirm(self._access.registration) else None
             online = text["pay_online"] if payment.online else ""
-            return PaymentRequest(payment.due, "", transfer, online, link)
+            return PaymentRequest(payment.due, sentence="", transfer=transfer, online=online, pays_by=link)
         if payment is not None and payment.due:
             label = "pay_online" if payment.transfer or at_door else "pay_now"
             single_date_request = PaymentRequest(
@@ -303,14 +305,12 @@ class OrderPageBuilder:
         return PaymentRequest(booking.due, sentence, booking.transfer, online, link)
 
     def _payment_summary(self, request: PaymentRequest | None) -> list[str]:
-        """Return the payment summary, without an amount due that the heading or transfer details already
-        show.
-        """
+        """Return the payment summary, without an amount due that the page already shows elsewhere."""
         view = self._view
         payment = self._view.payment
         phrases, total = ([], "") if payment is None else (payment.summary, payment.total)
-        if self._active_occurrences:
-            phrases = self._active_occurrences.payment_summary
+        if self._active_dates:
+            phrases = self._active_dates.payment_summary
             total = self._booking.total
         if request is not None:
             return phrases if request.transfer or view.pay_by else [*phrases, request.sentence]
@@ -322,8 +322,8 @@ class OrderPageBuilder:
 
     def _summary_date_count(self, request: PaymentRequest | None) -> int:
         """Return how many dates the payment summary covers, or 0 if the page should not state it."""
-        if self._active_occurrences:  # a payment request already says that it covers all dates
-            return self._active_occurrences.date_count if self._booking.total and request is None else 0
+        if self._active_dates:  # a payment request already says that it covers all dates
+            return self._active_dates.date_count if self._booking.total and request is None else 0
         payment = self._view.payment
         return 0 if payment is None else len(payment.dates) or int(bool(self._booking and payment.summary))
 
@@ -343,14 +343,15 @@ class OrderPageBuilder:
         return str(self._text["give_back_tickets"].format(count=len(self._active_tickets) or 2))
 
     def _cancellation_options(self) -> Iterator[CancellationOption]:
+        """Yield what can be cancelled. A view's `back` is the refund that its cancellation would bring."""
         text, booking = self._text, self._booking
-        is_course = booking is not None and booking.whole
-        if self._view.may_cancel and not is_course:
+        only_all_dates = booking is not None and booking.whole
+        if self._view.may_cancel and not only_all_dates:
             yield self._cancel_order_option()
         if booking and booking.cancellable_dates:
             yield self._cancel_booking_option()
         for ticket in self._tickets:
-            if ticket.may_cancel and not is_course:
+            if ticket.may_cancel and not only_all_dates:
                 consequence = (
                     text["tickets_end"].format(count=ticket.group_size)
                     if self._view.status == "confirmed"
@@ -369,7 +370,14 @@ class OrderPageBuilder:
             for addon in ticket.addons:
                 if addon.may_cancel:
                     button = text["addon_leave" if addon.waits else "addon_cancel"].format(addon=addon.title)
-                    yield CancellationOption(addon.title, attendee, addon.back, "", button, addon.number)
+                    yield CancellationOption(
+                        addon.title,
+                        attendee,
+                        refund=addon.back,
+                        consequence="",
+                        button=button,
+                        seat=addon.number,
+                    )
 
     def _group_label(self, first: TicketView) -> str:
         """The title of a group ticket, with the reserved seats of all its members."""

@@ -1,11 +1,13 @@
 """Caches the order page's view model, so that similar orders do not each have to build it.
 
-A cached model is a "skeleton": it has placeholders instead of personal values. The cache key is the order's
-"shape": every field except the ones listed here as personal, so a newly added field becomes part of the key
-automatically.
+Suppose that Ada, Ben and Cy each buy one standard ticket. Their pages differ only in personal values such as
+the name and the QR code. With placeholders for those values, all three have the same model, a "skeleton".
+Ada's request builds it. Ben's builds it again and gets an identical copy, which proves it safe to share: a
+personal value without a placeholder would have made the copies differ. Cy's request then only fills in the
+placeholders.
 
-A skeleton is reused only after two different orders have produced identical copies (`is_proven`). If a
-personal value lacks a placeholder, the copies differ, and the value cannot leak to another buyer.
+The cache key is the order's "shape": every field except the ones listed here as personal, so a newly added
+field becomes part of the key automatically.
 """
 
 from __future__ import annotations
@@ -78,13 +80,15 @@ ModelFactory = Callable[[RegistrationPageView], OrderModel]
 
 
 class _Skeleton(NamedTuple):
-    """A cached model, with the values of its numbered placeholders and the order it was built for."""
+    """A cached model, with the order for which it was built."""
 
     model: OrderModel
     placeholder_values: dict[str, object]
+    """The values of the unnamed (numbered) placeholders, which are reused for other orders."""
     order_id: str
     built_at_s: int
     is_proven: bool
+    """Whether two different orders have produced this same skeleton."""
 
 
 class OrderSkeletons:
@@ -141,9 +145,7 @@ class OrderSkeletons:
     def _shape(
         self, access: RegistrationAccess, builder: RegistrationViewBuilder, inputs: object
     ) -> bytes | None:
-        """Return the order's cache key, or None if it cannot share a skeleton, such as an order in a
-        booking.
-        """
+        """Return the order's cache key, or None if the order cannot share a skeleton."""
         order = access.registration
         person = builder.reader  # who views the page; None if their data is erased or not entered yet
         # `access.seat` is set for a link that shows only one ticket of the order.
@@ -153,6 +155,10 @@ class OrderSkeletons:
         return cache_key_of((shapes, seat_warnings(order, self._event.spec), builder.cache_key(), inputs))
 
     def _person_shape(self, person: Person) -> object:
+        """Return the person's part of the key, in which names and free text count only as given or
+        missing.
+        """
+
         def mask_free_text(answers: Mapping[str, object]) -> object:
             return {
                 key: bool(value) if key in self._free_text_questions else value
@@ -176,19 +182,18 @@ class OrderSkeletons:
         model: OrderModel,
         placeholders: Placeholders,
     ) -> None:
-        """Store this order's personal values for a cached model, as `_with_placeholders` does for a new
-        model.
-        """
+        """Store this order's personal values under the names that `_with_placeholders` gave them."""
         view = model.view
         person = builder.reader
         assert person is not None, "the order has a shape"
         placeholders.named.update(name=person.name, email=person.email, lead=view.lead and builder.lead())
         views_by_placeholder = {str(item.number): item for item in view.seats}
         for index, item in enumerate(order.seats):
-            if ticket := views_by_placeholder.get(placeholders.known[item.number]):
-                identity = builder.ticket_identity(index, item, is_valid=bool(ticket.ticket))
+            if ticket_view := views_by_placeholder.get(placeholders.known[item.number]):
+                # Only a valid ticket has a code (`ticket`).
+                identity = builder.ticket_identity(index, item, is_valid=bool(ticket_view.ticket))
                 _ticket_placeholders(index, identity, placeholders)
-        if model.page.spots:
+        if model.page.spots:  # the label of the reserved seats
             placeholders.name(
                 "spots", ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._language)
             )
@@ -238,7 +243,7 @@ def _transfer_with_placeholders(transfer: BankTransferView, placeholders: Placeh
 
 
 def _order_shape(order: Registration, event: Event) -> object:
-    """Return the order without personal fields, and with ticket numbers relative to the first."""
+    """Return the order without personal fields. Tickets 41 and 42 (in `seats`) become tickets 0 and 1."""
     first_number = order.seats[0].number
     account = order.account
     return (
@@ -257,11 +262,15 @@ def _ticket_shape(ticket: Ticket, first_number: int) -> object:
 
 
 def _account_shape(account: Account, first_number: int, event: Event) -> object:
+    """Return the order's charges and payments, with ids replaced by how they relate to each other.
+
+    `funds` say which payment pays for which ticket, and `seat` is that ticket's number, or 0 for none.
+    """
     charges = [
         (_charge_key(charge), charge.seat - first_number, charge.order == account.order)
         for charge in account.charges
     ]
-    payment_indexes = {payment.id: number for number, payment in enumerate(account.payments)}
+    payment_indexes = {payment.id: index for index, payment in enumerate(account.payments)}
     funds = [
         (
             _funds_key(part),
@@ -284,5 +293,8 @@ def _account_shape(account: Account, first_number: int, event: Event) -> object:
 
 
 def _round_to_minute(at_ms: int, event: Event) -> int:
-    """Round a time down to the minute, but preserve whether it is after the event's last change."""
+    """Round a time down to the minute, so that orders of the same minute share a key.
+
+    Rounding never crosses the event's last change. Times before that change stay exact.
+    """
     return min(at_ms, max(at_ms - at_ms % MINUTE_MS, event.changed_ms + 1))

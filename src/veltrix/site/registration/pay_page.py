@@ -67,8 +67,11 @@ class PayPages:
         return self.forward_to_provider(request, record, f"/r/{access.link}")
 
     async def _find_open_payment(self, access: RegistrationAccess) -> Record[PaymentRecord] | None:
-        """The open payment that this page's button started. It may cover only other occurrences of the
-        booking."""
+        """Return the open payment that this page's button started.
+
+        If several dates were booked together and this one is paid, the payment belongs to the first unpaid
+        date.
+        """
         organizer = access.cached_event.event.organizer
         payments = self._payments
         if record := await payments.find_payable_checkout(organizer, access.registration):
@@ -84,7 +87,11 @@ class PayPages:
         *,
         at_door: bool = False,
     ) -> Record[PaymentRecord]:
-        """Start the payment of a registration's amount due. Raises `Problem`."""
+        """Start the payment of a registration's amount due. Raises `Problem`.
+
+        The payment service builds the `OpenPayment` command, and calls `submit` to send it as this form's
+        request.
+        """
 
         async def submit(command: OpenPayment) -> HttpResponse:
             return await self._pages.submit_and_redirect(request, access, identity, command, command.payment)
@@ -128,6 +135,7 @@ class PayPages:
                 # The registration shows no open payment any more, so the payment record is stale.
                 url_payment = await self._payments.check_on_return(url_payment)
             return _redirect_to_shop(url_payment.value.return_url, _payment_result(url_payment.value, now_ms))
+        # The order page hides the message "paid" if an amount is still due.
         result = "paid" if open_payment is None else _payment_result(open_payment.value, now_ms)
         message_key = "paying" if result == "pending" else result
         return self._pages.redirect(request, f"/r/{access.link}", f"&done={message_key}")
@@ -141,6 +149,7 @@ class PayPages:
         if not is_id(PAYMENT, payment_id):
             return None
         record = await self._payments.records.get(access.cached_event.event.organizer, payment_id)
+        # `dates` lists the registrations of a payment for several dates.
         if record is None or registration.id not in (record.value.registration, *record.value.dates):
             return None
         return record if record.value.belongs_to_current_holder(registration) else None
@@ -155,6 +164,7 @@ class PayPages:
             failed_to_open = record is None or record.value.problem
             return self._pages.redirect(request, return_path, "&done=unopened" if failed_to_open else "")
         wait_s = self._payments.wait_s(record)
+        # With placeholders for the personal URLs, all buyers can share one cached rendering.
         placeholders = Placeholders({})
         return self._pages.page(
             request,

@@ -1,11 +1,11 @@
-"""The page behind the secret link of a registration (an order) or of a single ticket, with its dialogs and
-its forms to confirm, cancel and add add-ons.
+"""The page behind the secret link of a registration (an order), with its dialogs and forms.
 
-Other features, such as invoices and passes, contribute sections as `parts`. A former holder, who has
-transferred the registration to somebody else, sees a reduced page without tickets. `access.seat` is the
-ticket number if the link is for a single ticket, and `registration.entry` is the order's entry in a draw.
+`RegistrationPages` handles the requests, `RegistrationViewLoader` loads the data, and `RegistrationRenderer`
+fills the templates. For example, the cancellation dialog posts to `/r/{link}/cancel`, which submits a command
+and redirects to `/r/{link}?done=cancel`. The value of `done` selects the confirmation message.
 
-After an action, the redirect carries `done=…`, which selects the confirmation message.
+`access` says whose link was used. The contact sees the whole registration. An attendee sees only the ticket
+with the number `access.seat`. A former holder, who has transferred the registration, sees no tickets.
 """
 
 from __future__ import annotations
@@ -105,7 +105,7 @@ class _TranslatedEvent(NamedTuple):
     view: EventPageView
     facts: EventFacts  # the formatted time and place
     validity: ValidityLookup  # finds when a ticket is valid
-    skeletons: OrderSkeletons  # cached HTML that similar orders share
+    skeletons: OrderSkeletons  # cached view models that similar orders share
 
 
 class RegistrationViewLoader:
@@ -140,7 +140,7 @@ class RegistrationViewLoader:
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         orders_ahead = None
         if registration.status is RegistrationStatus.WAITLISTED and registration.entry:
-            # The waitlist of a draw is too long to count in the database for every request.
+            # The waitlist after a ticket lottery (`entry`) is too long to count for every request.
             orders_ahead = await self._waitlists.ahead(registration, access.cached_event.partition)
         elif registration.status is RegistrationStatus.WAITLISTED:
             orders_ahead = await queries.waiting_ahead(registration)
@@ -217,6 +217,7 @@ class RegistrationRenderer:
         if access.former_holder is not None:
             values = await self._load_template_values(request, access)
             return self._render(request, values, problem, "former_holder.html", message)
+        # Personal values become placeholders, so that similar orders can share one cached rendering.
         placeholders = Placeholders(PERSONAL_FIELDS)
         values = await self._load_template_values(request, access, placeholders)
         values |= {name: placeholders.name(name, values[name]) for name in ("link", "key")}
@@ -293,6 +294,7 @@ class RegistrationRenderer:
             refund_form = None
         facts = translated.facts
         spec = translated.event.spec
+        # If tickets are for particular days or slots, show the reader's own times instead of the event's.
         if spec.has_own_schedules and former is None:
             schedule = party_schedule(spec, access.registration, [access.seat] if access.seat else [])
             is_cancelled = translated.event.status is EventStatus.CANCELLED
@@ -322,6 +324,7 @@ class RegistrationRenderer:
             )
             return _TranslatedEvent(original, event, view, facts, validity, skeletons)
 
+        # The cached entry keeps `original` alive, so no other object can get its `id`.
         key = id(original), fmt.language, self._pages.preferred_languages(request)
         return self._translated_events.get(key, fmt.now_ms, translate)
 
@@ -334,6 +337,7 @@ class RegistrationRenderer:
         fmt: Formatter,
         placeholders: Placeholders | None,
     ) -> dict[str, Any]:
+        """Return the template values for the current holder. With `placeholders`, the model may be cached."""
         event = translated.event
         builder = await self._view_loader.load_builder(access, event, fmt.language, fmt.now_ms)
         builder.refund_ibans = [] if refund_form is None else list(refund_form.amounts_minor)
@@ -343,28 +347,28 @@ class RegistrationRenderer:
             if email
             else DeliveryProblem.NONE
         )
-        parts: dict[str, Any] = {
-            key: await part(request, access) for key, part in self._section_loaders.items()
+        sections: dict[str, Any] = {
+            key: await load_section(request, access) for key, load_section in self._section_loaders.items()
         }
         colour, refunds_others = request.branding.colour, refund_form and refund_form.refunds_others
 
         def arrange(view: RegistrationPageView) -> OrderModel:
             view = view._replace(refunds_others=True) if refunds_others else view
-            page = OrderPageBuilder(access, event, view, parts, fmt).build(colour, translated.validity)
+            page = OrderPageBuilder(access, event, view, sections, fmt).build(colour, translated.validity)
             return OrderModel(view, page, order_schedule(access, event, view, fmt))
 
         if placeholders is None:
             view, page, schedules = arrange(builder.view())
         else:
-            parts["invoices"] = _invoice_summary(parts["invoices"])
-            inputs = parts, colour, refunds_others
+            sections["invoices"] = _invoice_summary(sections["invoices"])
+            cache_inputs = sections, colour, refunds_others
             view, page, schedules = translated.skeletons.model(
-                access, builder, arrange, inputs, placeholders, fmt.now_ms
+                access, builder, arrange, cache_inputs, placeholders, fmt.now_ms
             )
         registration, action = access.registration, lenient_query(request.scope).get("done", "")
         may_change_address = view.may_change and not (registration.has_fixed_address and access.seat is None)
         return {
-            **parts,
+            **sections,
             "page": page,
             "schedules": schedules,
             "has_missed_slots": action == "register" and _has_missed_slots(registration),
@@ -379,7 +383,7 @@ class RegistrationRenderer:
             "trouble": mail_problem.value,
             "better": suggest_email_correction(email) if may_change_address else None,
             "changes_address": may_change_address,
-            "single": access.seat,
+            "single": access.seat,  # the ticket's number, if the link is for a single ticket
             "needs_mail_code": view.may_change and not access.seat and needs_mail_code(access.registration),
             "version": access.registration.version,
             "wallets": wallets_for_device(request.headers, self._settings.current.wallets),
@@ -523,19 +527,23 @@ class RegistrationPages:
     ) -> HttpResponse:
         """Submit a form's command and redirect, or show the page with the problem."""
         try:
+            # The fingerprint tells a repeated submission from another choice under the same idempotency key.
             fingerprint_text = str(parse_ticket_number(values))
             if isinstance(command, ChooseAddOn | AddTicket):
                 fingerprint_text += f" {command.category}"
             return await self._questions.submit(request, access, action, values, command, fingerprint_text)
         except Problem as problem:
-            if is_decided(problem):
+            if is_decided(problem):  # the business rules refused, and the registration may have changed
                 access = await self._registrations.resolve_for_page(request)
             if access.registration.entry and access.registration.entry.refusal == problem.code:
                 return await self._renderer.page(request, access)  # the page explains the refusal
             return await self._renderer.page(request, access, problem=problem)
 
     def _confirmation_message(self, request: HttpRequest, access: RegistrationAccess) -> str:
-        """The confirmation message after a redirect, if it is still true."""
+        """Return the confirmation message for `done`, or "" if the message is no longer true.
+
+        The URL may be reloaded much later, so "paid", for example, is shown only while nothing is due.
+        """
         query = lenient_query(request.scope)
         text = texts(self._pages.language(request), "pages")
         registration: Registration = access.registration

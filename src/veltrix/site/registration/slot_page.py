@@ -1,7 +1,10 @@
 """The schedule on an order's page, and the dialog that adds a time slot or swaps a slot or an add-on.
 
-A slot is a bookable time within an event: a ticket's entry time, or the time of an add-on such as a workshop.
-`order.seats` holds both tickets and add-ons, and `category` is the key of their ticket type.
+A slot is a bookable time within an event. For example, ticket 7 has entry at 10:00, and its add-on 8 is a
+workshop at 14:00. The dialog's query string says what to do: `seat=7` changes the entry time, `seat=8`
+changes the workshop, and `add=7` adds another timed add-on to the ticket.
+
+An `item` is a ticket or an add-on. `order.seats` holds both, and `category` is the key of an item's type.
 """
 
 from __future__ import annotations
@@ -192,14 +195,15 @@ class SlotChoicePages:
     ) -> HttpResponse:
         order = access.registration
         pages = self._pages
-        view = await self._queries.event(order.event)
+        event_view = await self._queries.event(order.event)
         item = _requested_item(order, values)
-        if view is None or item is None or not can_change(order, view.event):
+        if event_view is None or item is None or not can_change(order, event_view.event):
             return pages.redirect(request, f"/r/{access.link}", "&all=1")
-        await pages.load_branding(request, view.event.organizer, order.event)
-        spec = pages.translated(request, view.event).spec
+        await pages.load_branding(request, event_view.event.organizer, order.event)
+        spec = pages.translated(request, event_view.event).spec
         fmt = pages.formatter(request)
         is_adding = "add" in values
+        # The admission ticket: the item itself, or the ticket to which the add-on belongs.
         ticket = (active_ticket(order, item.addon.ticket) if item.addon else None) or item
         alternative_keys = [] if is_adding or item.slot else _alternative_addon_keys(spec, item)
         may_remove = item.addon and not item.price_minor and may_return(spec, order, fmt.now_ms)
@@ -210,10 +214,10 @@ class SlotChoicePages:
             sent={"key": pages.new_idempotency_key(), "add" if is_adding else "seat": item.number},
             current="" if is_adding else ticket_kind_label(spec, item.kind, fmt),
             price=fmt.money(item.price_minor, item.currency) if item.addon and item.price_minor else "",
-            groups=_slot_groups(view, order, ticket, None if is_adding else item, fmt),
+            groups=_slot_groups(event_view, order, ticket, None if is_adding else item, fmt),
             extras=[
                 addon
-                for addon in _addons_on_sale(spec, ticket, fmt, view.pools)
+                for addon in _addons_on_sale(spec, ticket, fmt, event_view.pools)
                 if addon.key in alternative_keys
             ],
             party=[]
@@ -258,6 +262,7 @@ def _slot_groups(
     current_slots = [changed_item.slot] if changed_item and changed_item.slot else []
     if changed_item and not current_slots:
         return []
+    # Leave out the item's own place, so that its current slot does not appear full.
     taken = Counter(view.slots_taken) - Counter(current_slots if has_place else ())
     picker = SlotPicker(replace(view, slots_taken=taken), fmt, may_wait=not has_place)
     if changed_item is ticket:
@@ -274,24 +279,24 @@ def _slot_groups(
 
 
 def _build_command(access: RegistrationAccess, values: Mapping[str, str]) -> Move | ChooseAddOn:
-    """Build the command for the submitted dialog: `ChooseAddOn` adds a slot, and `Move` changes a slot or
-    ticket type.
-    """
+    """Build the dialog's command: `ChooseAddOn` adds a slot, and `Move` changes a slot or an item's type."""
     order = access.registration
     spec = access.cached_event.event.spec
-    ticket = _requested_item(order, values)
+    item = _requested_item(order, values)
     slot = find_slot(spec, values.get("slot", "").removesuffix(WAITLIST_SUFFIX))
-    if ticket is not None and values.get("category") in (
-        ticket.category,
-        *_alternative_addon_keys(spec, ticket),
+    if item is not None and values.get("category") in (
+        item.category,
+        *_alternative_addon_keys(spec, item),
     ):
-        return Move(order.id, ticket.number, values["category"])
-    if ticket is None or slot is None:
+        return Move(order.id, item.number, values["category"])
+    if item is None or slot is None:
         raise Problem(Refusal.SLOT_NOT_OFFERED.value)
+    # A slot belongs to a `row` of the programme, which names the add-on type that is sold for it.
     if "add" in values:
-        return ChooseAddOn(order.id, ticket.number, slot.row.categories[0], slot.key)
-    if ticket.addon:
-        return Move(order.id, ticket.number, slot.row.categories[0], slot=slot.key)
-    first, *others = [ticket for ticket in order.tickets() if values.get(f"with.{ticket.number}")] or [ticket]
+        return ChooseAddOn(order.id, item.number, slot.row.categories[0], slot.key)
+    if item.addon:
+        return Move(order.id, item.number, slot.row.categories[0], slot=slot.key)
+    # The entry time changes. The checkboxes `with.<number>` select the tickets that move together.
+    first, *others = [ticket for ticket in order.tickets() if values.get(f"with.{ticket.number}")] or [item]
     other_numbers = tuple(ticket.number for ticket in others) or UNSET
     return Move(order.id, first.number, first.category, slot=slot.key, together=other_numbers)

@@ -1,5 +1,12 @@
-"""The pages of a ticket transfer: the holder gets an offer link to share, and whoever opens the link may
-accept the ticket. The link is signed and not stored; nothing changes until the offer is accepted."""
+"""The pages with which a holder gives a ticket to somebody else.
+
+Ada asks for an offer link on her order's page (`/r/{link}`), and sends it to Ben. The link is signed and not
+stored, so nothing changes yet. Ben opens it (`/o/{offer}`), enters his details and accepts. The ticket then
+usually moves to a registration of his own, and he is redirected to its page.
+
+Throughout, `access` refers to Ada's registration, whose `seats` are its tickets. A form's `key` is its
+idempotency key.
+"""
 
 from __future__ import annotations
 
@@ -129,6 +136,7 @@ class TicketTransferPages:
         try:
             access, ticket = await self._offers.resolve_offer(request.params["offer"])
         except Problem:
+            # Accepting ends the offer, so a double click arrives here and must still lead to the ticket.
             earlier_path = await self._path_if_already_accepted(request.params["offer"], request_identity)
             if earlier_path is None:
                 raise
@@ -156,8 +164,11 @@ class TicketTransferPages:
         )
         locale = self._pages.mail_locale(request, event)
         command = await self._registrations.transfer_command(access, body, identity, locale)
-        content = fingerprint_content((identity.route, access.registration.id), canonical_json(body).decode())
-        envelope = self._submitter.envelope(identity, access.cached_event, command, content)
+        fingerprint_input = fingerprint_content(
+            (identity.route, access.registration.id), canonical_json(body).decode()
+        )
+        # The envelope wraps the command for the log, from which the command is decided asynchronously.
+        envelope = self._submitter.envelope(identity, access.cached_event, command, fingerprint_input)
         access.add_preconditions(envelope)
         await self._submitter.mail_limit.check_change(envelope, event, access.registration)
         outcome = await self._submitter.submit_form(request, envelope, access.cached_event.partition)
@@ -177,8 +188,11 @@ class TicketTransferPages:
         return f"/r/{await self._new_link(updated_registration, ticket)}"
 
     async def _new_link(self, updated_registration: Registration, ticket: Ticket) -> str:
-        """The new holder's link. `updated_registration` is the previous holder's registration after the
-        transfer."""
+        """Return the new holder's link, given the giver's registration after the transfer.
+
+        `ticket` is the ticket as it was before. It is now marked `passed_on` if it has moved to its own
+        registration.
+        """
         transferred = next(
             candidate for candidate in updated_registration.seats if candidate.number == ticket.number
         )
@@ -187,12 +201,12 @@ class TicketTransferPages:
         )
 
     async def _path_if_already_accepted(self, token: str, identity: RequestIdentity) -> str | None:
-        """The path of the new holder's page, if this same form already accepted the offer and was submitted
-        again."""
+        """Return the path of the new holder's page if this same form has already accepted the offer."""
         offer = self._signer.read_offer(token)
         registration = None if offer is None else await self._queries.registration(offer.registration)
         if offer is None or registration is None:
             return None
+        # The result is (decision, fact). The fact records the registration before and after the transfer.
         prior_decision = await self._queries.decision(
             self._submitter.command_id(identity, await self._event_cache.find(registration.event))
         )
@@ -202,13 +216,12 @@ class TicketTransferPages:
             or prior_decision[1] is None
         ):
             return None
-        # `prior_decision` is (decision, fact); the fact has the registration before and after the transfer.
-        previous_state = prior_decision[1].fact.previous
+        before_transfer = prior_decision[1].fact.previous
         ticket = next((candidate for candidate in registration.seats if candidate.number == offer.seat), None)
         if ticket is None:
             return None
-        if previous_state is not None:
-            ticket = next(candidate for candidate in previous_state.seats if candidate.number == offer.seat)
+        if before_transfer is not None:
+            ticket = next(candidate for candidate in before_transfer.seats if candidate.number == offer.seat)
         return f"/r/{await self._new_link(prior_decision[1].fact.registration or registration, ticket)}"
 
     async def _render_offer(
@@ -227,11 +240,11 @@ class TicketTransferPages:
         registration = access.registration
         type_keys = registration.ticket_types_of(ticket.number)
         question_keys = {question.key for question in ticket_questions(event.spec.form, type_keys)}
-        tickets = (ticket, *active_addons(registration, ticket.number))
+        offered_items = (ticket, *active_addons(registration, ticket.number))
         fmt = pages.formatter(request)
         schedule = party_schedule(event.spec, registration, [ticket.number])
-        numbers = {offered.number for offered in tickets}
-        due_minor = 0 if registration.payment is UNSET else unpaid_minor(event, registration, numbers)
+        offered_numbers = {offered.number for offered in offered_items}
+        due_minor = 0 if registration.payment is UNSET else unpaid_minor(event, registration, offered_numbers)
         at_door = registration.payment is not UNSET and registration.payment.method is PaymentMethod.AT_DOOR
         errors = faults_by_field(problem, language)
         response = pages.page(
@@ -240,7 +253,7 @@ class TicketTransferPages:
             event=page_view,
             facts=event_facts(as_scheduled(event.spec, schedule), fmt),
             giver=offer.giver or texts(language, "pages")["somebody"],
-            going=[ticket_kind_label(event.spec, offered.kind, fmt) for offered in tickets],
+            going=[ticket_kind_label(event.spec, offered.kind, fmt) for offered in offered_items],
             due=fmt.money(due_minor, ticket.currency) if due_minor > 0 else "",
             at_door=at_door,
             waits=registration.status is RegistrationStatus.WAITLISTED,
@@ -271,6 +284,7 @@ def _build_transfer_body(
     form = access.cached_event.event.spec.form
     type_keys = access.registration.ticket_types_of(ticket.number)
     questions = ticket_questions(form, type_keys)
+    # Field names begin with "s0.q." for questions about the one ticket, and with "q." for the others.
     ticket_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT, language)
     registration_answers = parse_form_answers(
         values, "q.", form.questions, QuestionScope.REGISTRATION, language

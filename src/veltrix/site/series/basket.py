@@ -1,11 +1,12 @@
-"""The checkout for several dates (occurrences) of a series.
+"""The checkout for several dates of a series, each of which is an event of its own.
 
-The visitor fills in one order form, and a separate `Checkout` prices it for each date. A price step is one of
-the successive prices of a ticket type, such as early bird and regular.
+The visitor fills in one order form, and a separate `Checkout` prices it for each date. For example, one
+ticket for two dates may cost €15 on Monday, at the price step "early bird", and €20 on Friday, where that
+step has sold out. Hidden fields record what was displayed for each date:
 
-In addition to the fields of `site.common.forms`, the form records what was displayed for each date. `d.EVENT`
-selects the date, and holds its start, its prices and each ticket's price step. `total.EVENT` is the date's
-total. `without.EVENT` lists the fields that do not apply to the date, such as a used-up code.
+- `d.<event id>` selects the date, and holds its start, its prices and each ticket's price step.
+- `total.<event id>` is the date's total.
+- `without.<event id>` lists the fields that do not apply to the date, such as a used-up access code.
 
 The API request is built from the form alone, so a resubmitted form produces the same request, even if the
 first submission took the last seat.
@@ -58,7 +59,9 @@ class DateOffer(NamedTuple):
     """One date's availability, prices and applied access code for this visitor."""
 
     view: EventView
+    """The event with its free seats."""
     page: EventPageView
+    """The event's texts and prices, formatted for display."""
     applied_code: AppliedCode | None
     is_chosen: bool
 
@@ -83,18 +86,19 @@ def combined_view(offers: Sequence[DateOffer], now_ms: int) -> EventView:
     """
     chosen = [offer for offer in offers if offer.is_chosen]
     # Base the view on the first date, preferring one that is on sale and has not begun.
-    first = min(
+    base_view = min(
         chosen or offers,
         key=lambda offer: (bool(offer.page.closed), offer.view.event.spec.starts_ms() <= now_ms),
     ).view
-    # For counters, `or_` takes the maximum per key and `and_` the minimum.
-    free = reduce(or_, (Counter(free_by_pool(offer.view)) for offer in offers))
-    taken = (Counter(offer.view.slots_taken) for offer in chosen or offers)
+    # For counters, `or_` takes the maximum per key and `and_` the minimum. A slot is as full as on the
+    # fullest chosen date or, if none is chosen, as on the emptiest date.
+    most_free = reduce(or_, (Counter(free_by_pool(offer.view)) for offer in offers))
+    slots_taken_per_date = (Counter(offer.view.slots_taken) for offer in chosen or offers)
     return replace(
-        first,
-        event=replace(first.event, spec=replace(first.event.spec, waitlist=None)),
-        pools=tuple(replace(pool, free=free[pool.key]) for pool in first.pools),
-        slots_taken=reduce(or_ if chosen else and_, taken),
+        base_view,
+        event=replace(base_view.event, spec=replace(base_view.event.spec, waitlist=None)),
+        pools=tuple(replace(pool, free=most_free[pool.key]) for pool in base_view.pools),
+        slots_taken=reduce(or_ if chosen else and_, slots_taken_per_date),
     )
 
 
@@ -159,6 +163,7 @@ class Basket(Checkout):
 
     def _unbookable_reason(self, date: Checkout) -> str:
         """Return the message that explains why this date cannot be booked, or "" if it can."""
+        # Count the tickets by their type's last price step, so that all steps of a type count together.
         for key, count in Counter(
             price_steps(self._spec, step, self._code)[-1].key for step in self.steps
         ).items():
@@ -179,6 +184,7 @@ class Basket(Checkout):
             for code, applies in refusals.items()
             if applies
         )
+        # `closed` and `opens` are sentences that say why the date is not on sale; otherwise they are empty.
         reason = date.page.closed or date.page.opens or next(titles, date.slots.entry_fault)
         return reason and self._prefix_with_date(date, reason)
 
@@ -188,9 +194,7 @@ class Basket(Checkout):
 
     @property
     def is_as_shown(self) -> bool:
-        """Whether the questions, times and price steps that the form showed still apply, and the total has
-        not risen.
-        """
+        """Whether the displayed questions, times and price steps still apply, at no higher total."""
         for date in self.dates:
             shown_terms, *shown_steps = self.values.get(DATE_PREFIX + date.page.id, "").split(_STEP_SEPARATOR)
             # "1" only selects the date, and records no terms to compare.
@@ -218,18 +222,17 @@ class Basket(Checkout):
                 fields[f"without.{date.page.id}"] = " ".join(missing)
         if len(self.page.ways_to_pay) == 1:  # a date alone may default to another method
             fields["payment"] = self.page.ways_to_pay[0].value
+        # With a seating plan, ask for the same reserved seats on every date.
         return fields | {"same_spots": "1"} if self._spec.hall else fields
 
     def _unavailable_choices(self, date: Checkout) -> dict[str, str]:
-        """Return the chosen add-ons and access code that do not apply to this date, as display names by
-        form field.
-        """
-        quoted = {(line.ticket, line.category.key) for line in date.quote.lines}
+        """Return the names of the chosen add-ons and access code that this date lacks, by form field."""
+        priced_items = {(line.ticket, line.category.key) for line in date.quote.lines}
         missing = {
             addon_field(index, addon.key, addon.group): addon.title
-            for index, form in enumerate(self.seats)
-            for addon in form.addons
-            if (index, addon.key) not in quoted
+            for index, ticket_form in enumerate(self.seats)
+            for addon in ticket_form.addons
+            if (index, addon.key) not in priced_items
         }
         return missing | {"code": self.values["code"]} if self.applied and not date.applied else missing
 
@@ -244,6 +247,8 @@ class Basket(Checkout):
     @cached_property
     def lines(self) -> list[SummaryLine]:
         """The order summary, in which each ticket and add-on counts once, with its total for all dates."""
+        # The key is (add-on key, ticket index, is waitlisted). A ticket has "" instead of its type's key,
+        # because its price step may differ between dates.
         groups = defaultdict[tuple[str, int, bool], list[QuoteLine]](list)
         titles = {key: title for date in reversed(self.dates) for key, title in date.titles.items()}
         for line in (
@@ -304,12 +309,12 @@ class Basket(Checkout):
                 if date.total_minor == common_total_minor
                 else self._fmt.price(date.total_minor, self.currency),
                 missing and self._text["several_without"].format(names=missing),
-                "" if self.page.returning else date.page.returning,
+                "" if self.page.returning else date.page.returning,  # its own cancellation terms
             )
             row = self._date_row(date.view, date.page, notes, is_chosen=True)
             spec = date.view.event.spec
-            if entry := find_slot(spec, next(iter(date.slots.fields.values()), None)):
-                row = row._replace(when=self._fmt.when(entry.starts_ms, spec.time_zone))
+            if entry_slot := find_slot(spec, next(iter(date.slots.fields.values()), None)):
+                row = row._replace(when=self._fmt.when(entry_slot.starts_ms, spec.time_zone))
             rows.append(row)
         return rows
 
@@ -348,9 +353,9 @@ def booking_body(
                 event.id,
                 body.seats,
                 body.answers,
-                None,
-                body.access_code,
-                UNSET if shown_minor is None else shown_minor,
+                form_version=None,
+                access_code=body.access_code,
+                max_total_minor=UNSET if shown_minor is None else shown_minor,
             )
         )
     first = bodies[0]
@@ -374,16 +379,16 @@ def _with_tickets(values: Mapping[str, str], tickets: Sequence[str], spec: Event
 
 
 def _with_terms_of(page_view: EventPageView, dates: Sequence[EventPageView]) -> EventPageView:
-    """Return the page view with the questions of all `dates`, and only the payment methods and
-    cancellation terms that the dates share.
+    """Return the view with the questions of all `dates`, and the payment methods and terms that they
+    share.
     """
-    methods = [{way.value for way in date.ways_to_pay} for date in dates if date.ways_to_pay]
+    methods_per_date = [{way.value for way in date.ways_to_pay} for date in dates if date.ways_to_pay]
     ways = next((date.ways_to_pay for date in dates if date.ways_to_pay), [])
     return page_view._replace(
         questions=_distinct_questions(date.questions for date in dates),
         seat_questions=_distinct_questions(date.seat_questions for date in dates),
         names=any(date.names for date in dates),
-        ways_to_pay=[way for way in ways if all(way.value in offered for offered in methods)],
+        ways_to_pay=[way for way in ways if all(way.value in offered for offered in methods_per_date)],
         returning=common_value([date.returning for date in dates]),
     )
 

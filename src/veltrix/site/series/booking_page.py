@@ -1,8 +1,12 @@
-"""The checkout pages for a booking: orders for several dates (occurrences) of a series, placed and paid
-together.
+"""The checkout pages for a booking: orders for several dates of a series, placed and paid together.
 
-The visitor first chooses dates and tickets, and then fills in the details form of the ordinary checkout. A
-course is a series that is sold only as a whole.
+Both steps have the same URL. The visitor first selects dates and tickets (`dates.html`), and then enters
+their details (`details.html`). Each request rebuilds a `Basket`, the priced selection, from the form's
+`values`. If something is wrong, such as a date that has sold out, a step is shown again with `Feedback`: an
+HTTP status and a message. Otherwise the dates are booked, and the visitor goes on to the payment or the
+order.
+
+A course is a series that is sold only as a whole, so all its dates are always selected.
 """
 
 from __future__ import annotations
@@ -136,11 +140,11 @@ class BookingPages:
             values = await self._pages.fields(request)
         if RERENDER_FIELD in values or _CHANGE_FIELD in values:
             return await self._render(request, values, Feedback())
-        key = values.get("key", "")
-        if not is_strong_key(key):
+        idempotency_key = values.get("key", "")
+        if not is_strong_key(idempotency_key):
             raise Problem("weak_key")
         identity = RequestIdentity(
-            ROUTE, PUBLIC_CREDENTIAL, key[:256], is_key_generated=False, actor=Actor.REGISTRANT
+            ROUTE, PUBLIC_CREDENTIAL, idempotency_key[:256], is_key_generated=False, actor=Actor.REGISTRANT
         )
         # A repeated form is not checked again: its own booking may have taken the last seat.
         is_repeated = await self._operations.has_booking(request.params["organizer"], identity)
@@ -151,10 +155,10 @@ class BookingPages:
         except Problem as problem:
             feedback = Feedback(problem=problem)
             if problem.code in ("dates_refused", "key_reused", *UNPAID_REFUSALS):
-                values["key"] = next_idempotency_key(key)  # another attempt may succeed
+                values["key"] = next_idempotency_key(idempotency_key)  # another attempt may succeed
             if problem.code == "key_reused":
                 values["again"] = "yes"  # skip the duplicate warning: "sent_before" already warns
-                feedback = Feedback(409, "sent_before")
+                feedback = Feedback(409, notice="sent_before")
             elif problem.code == "dates_refused" and problem.errors:
                 feedback = await self._explain_refusal(request, values, problem)
             return await self._render(request, values, feedback)
@@ -167,14 +171,14 @@ class BookingPages:
         self._series_pages.forget(chosen_events(values))
         basket, _ = await self._build_basket(request, values)
         if not (basket.obstacle or basket.is_as_shown):
-            return Feedback(409, "several_changed")
+            return Feedback(409, notice="several_changed")
         reasons = (form_error(fault, self._pages.language(request)) for fault in problem.errors)
         return Feedback(409, obstacle=" ".join(reasons))
 
     async def _validate_form(self, request: HttpRequest, values: dict[str, str]) -> Feedback | None:
         """Return feedback if the visitor must review the form before booking, otherwise None."""
-        basket, code = await self._build_basket(request, values)
-        if code.fault or basket.obstacle:
+        basket, code_check = await self._build_basket(request, values)
+        if code_check.fault or basket.obstacle:
             return Feedback(409)
         if basket.price_errors:
             return Feedback(422)
@@ -195,6 +199,7 @@ class BookingPages:
         self, request: HttpRequest, values: dict[str, str], identity: RequestIdentity
     ) -> Booking:
         """Book the form's dates, and wait until all are held. Raises `Problem`."""
+        # Without a chosen date, looking up the empty id raises the error for an unknown event.
         events = [(await self._event_cache.find(event)).event for event in chosen_events(values) or [""]]
         await self._pages.load_branding(request, events[0].organizer, events[0].id)
         request.use_event_languages(events[0].spec)
@@ -203,10 +208,11 @@ class BookingPages:
             values, events, self._pages.language(request), self._pages.mail_locale(request, events[0])
         )
         deadline_s = self._ports.clock.monotonic_s() + limits.WAIT_DEFAULT_S
+        # Repeating the request with the same identity returns the same booking, so this loop polls it.
         while True:
             booking = (await self._operations.create_booking(request, body, identity)).value
             await self._operations.check_same_request(booking, body)
-            if booking.stage is not BookingStage.TAKING:
+            if booking.stage is not BookingStage.TAKING:  # every date is decided
                 return booking
             if self._ports.clock.monotonic_s() >= deadline_s:
                 raise Problem("overloaded").retry_after(1)
@@ -219,6 +225,7 @@ class BookingPages:
         first_registration = await self._ports.queries.registration(booking.dates[0].registration)
         assert first_registration is not None, "a placed booking has a registration for each date"
         path = f"/r/{self._signer.link(first_registration.id, holder=1)}"
+        # If an add-on missed its time slot, the buyer should see that on the order's page before paying.
         if awaits_online_payment(first_registration) and not addons_without_slot(first_registration):
             response = self._pages.redirect(request, f"{path}/checkout", "&form=1")
         else:
@@ -257,7 +264,7 @@ class BookingPages:
         course = await self._series_pages.course_occurrences(bookable)
         if not bookable:
             raise Problem("unknown_event")
-        if course == []:
+        if course == []:  # a date of the course cannot be booked; None means that it is no course
             raise Problem("only_together")
         return course or bookable, course is not None
 
@@ -284,7 +291,10 @@ class BookingPages:
         chosen_checks = [
             check for check, offer in zip(checks, offers, strict=True) if offer.is_chosen
         ] or checks
-        code = min(chosen_checks, key=lambda check: check.applied is None)._replace(is_new=checks[0].is_new)
+        # Prefer the check of a date that accepts the code.
+        code_check = min(chosen_checks, key=lambda check: check.applied is None)._replace(
+            is_new=checks[0].is_new
+        )
         view = combined_view(offers, fmt.now_ms)
         _apply_ticket_choice(values, view.event.spec)
         copy_first_ticket(values, values.get(RERENDER_FIELD, ""), view.event.spec.categories)
@@ -292,32 +302,42 @@ class BookingPages:
             view.event.organizer, await self._series_pages.id_in_path(request)
         )
         page = offered_page(
-            request, self._pages.translated(request, view.event), view, values, code.applied, fmt
+            request, self._pages.translated(request, view.event), view, values, code_check.applied, fmt
         )
         page = with_series_title(page, series, bookable, fmt.language)
         return Basket(
-            view, page, values, code.applied, fmt, offers, is_new_code=code.is_new, is_course=is_course
-        ), code
+            view,
+            page,
+            values,
+            code_check.applied,
+            fmt,
+            offers,
+            is_new_code=code_check.is_new,
+            is_course=is_course,
+        ), code_check
 
     async def _render(self, request: HttpRequest, values: dict[str, str], feedback: Feedback) -> HttpResponse:
         """Render the details form if the visitor proceeds with a bookable selection, otherwise the date
         selection.
         """
-        basket, code = await self._build_basket(request, values)
+        basket, code_check = await self._build_basket(request, values)
         spec = basket.view.event.spec
         seat_map = None
-        proceeds = not (_stays_in_selection(values) or code.is_new or code.fault or basket.page.closed)
+        proceeds = not (
+            _stays_in_selection(values) or code_check.is_new or code_check.fault or basket.page.closed
+        )
         obstacle = basket.obstacle if proceeds else ""
-        is_details = proceeds and not obstacle
-        if is_details and values.get(RERENDER_FIELD) == "spots" and spec.choose_spots:
+        shows_details = proceeds and not obstacle
+        # The visitor has asked to choose seats ("spots") on the seating plan.
+        if shows_details and values.get(RERENDER_FIELD) == "spots" and spec.choose_spots:
             occupancy = await self._availability.common_occupancy([date.view.event for date in basket.dates])
             seat_map = checkout_map(spec, occupancy, values, self._pages.language(request), None)
         return render_checkout(
             self._pages,
             request,
-            "details.html" if is_details else "dates.html",
+            "details.html" if shows_details else "dates.html",
             basket,
-            feedback._replace(obstacle=feedback.obstacle or obstacle, code_fault=code.fault),
+            feedback._replace(obstacle=feedback.obstacle or obstacle, code_fault=code_check.fault),
             spec=spec,
             seat_map=seat_map,
             path=request.scope["path"],
@@ -329,9 +349,7 @@ class BookingPages:
 def _with_course_terms(
     page: EventPageView, spec: EventSpec, first_spec: EventSpec, fmt: Formatter
 ) -> EventPageView:
-    """Return the page view with the refund and bank transfer deadlines of a course, which count from its
-    first date.
-    """
+    """Return the view with a course's refund and bank transfer deadlines, which count from its first date."""
     methods = page.ways_to_pay
     if first_spec.payment and first_spec.payment.transfer:
         day = fmt.day(
@@ -349,6 +367,7 @@ def _with_course_terms(
 
 
 def _without_bank_transfer(page: EventPageView, fmt: Formatter) -> EventPageView:
+    """Remove bank transfer as a method. If it was the only one, say that dates must be ordered separately."""
     methods = [way for way in page.ways_to_pay if way.value != PaymentMethod.TRANSFER]
     if methods or not page.ways_to_pay:
         return page._replace(ways_to_pay=methods)

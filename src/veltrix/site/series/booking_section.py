@@ -1,5 +1,9 @@
-"""Builds the order page's section about its booking: the orders for several occurrences of a series that
-were placed and paid together.
+"""Builds the section of a registration's page that shows the rest of its booking.
+
+If Ada books Monday, Wednesday and Friday of a series together, each of these occurrences gets its own
+registration and page. On Monday's page, this section links to the other two, shows the total and the amount
+due for all three, and offers to pay or cancel them at once. If she has transferred Friday's ticket to
+somebody else, that occurrence is no longer listed, but she may still owe its price.
 """
 
 from __future__ import annotations
@@ -65,7 +69,7 @@ class ActiveOccurrencesView(NamedTuple):
 
 
 class BookingSectionView(NamedTuple):
-    """The booking section of the order page. Amounts are formatted, and empty if zero."""
+    """The booking section of the page. Amounts are formatted, and empty if zero."""
 
     dates: list[OccurrenceLink]
     """The booking's other occurrences."""
@@ -89,7 +93,7 @@ class BookingSectionView(NamedTuple):
     payer_link: str
     """The secret link of the registration that starts the online payment."""
     expired: list[str]
-    """The start times of the occurrences whose hold expired, if this order's hold did too."""
+    """The start times of the occurrences whose hold expired, if this registration's hold did too."""
     gone: CancelledOccurrencesView | None
     """The cancelled occurrences. Like `active`, shown only on an active registration."""
     active: ActiveOccurrencesView | None
@@ -97,17 +101,20 @@ class BookingSectionView(NamedTuple):
 
 def _active_view(active: Sequence[BookedOccurrence], fmt: Formatter) -> ActiveOccurrencesView:
     return ActiveOccurrencesView(
-        len(active),
-        sum(ticket.active for occurrence in active for ticket in occurrence.registration.tickets()),
-        paid_phrases(holder_statement((event, registration) for registration, event in active), fmt),
+        date_count=len(active),
+        ticket_count=sum(
+            ticket.active for occurrence in active for ticket in occurrence.registration.tickets()
+        ),
+        payment_summary=paid_phrases(
+            holder_statement((event, registration) for registration, event in active), fmt
+        ),
     )
 
 
 def _expired_occurrences(
     current: Registration, occurrences: Sequence[BookedOccurrence], fmt: Formatter
 ) -> list[str]:
-    """The start times of the occurrences whose hold expired, if that includes `current` and at least one
-    other."""
+    """Return the start times of the expired occurrences, if they include `current` and at least one other."""
     expired = [
         occurrence
         for occurrence in occurrences
@@ -136,17 +143,14 @@ class BookingSection:
         self._booked_occurrences = booked_occurrences
 
     async def build_view(self, request: HttpRequest, access: RegistrationAccess) -> BookingSectionView | None:
-        """Build the booking section.
-
-        Return None for a link to a single ticket, or if there are no other occurrences to show.
-        """
+        """Build the section; None for a single ticket's link, or if there are no other occurrences."""
         registration = access.registration
         if access.seat is not None:
             return None
-        order = await self._booked_occurrences.order_occurrences(registration)
-        occurrences = order.held  # the occurrences whose tickets the buyer has not transferred
+        booking = await self._booked_occurrences.order_occurrences(registration)
+        occurrences = booking.held  # the occurrences whose tickets the buyer has not transferred
         # A single occurrence needs the section only if the buyer still owes money for transferred tickets.
-        if len(occurrences) == 1 and not order.transferred_due():
+        if len(occurrences) == 1 and not booking.transferred_due():
             return None
         signer, active = self._signer, [occurrence for occurrence in occurrences if occurrence.is_active]
         now_ms, language = self._clock.now_ms(), self._pages.language(request)
@@ -156,7 +160,7 @@ class BookingSection:
             self._occurrence_link(other, language) for other in others if other.registration.status in ACTIVE
         ]
         total, due, refund, fee = await self._format_amounts(
-            order, cancellable, registration.seats[0].currency, language, now_ms
+            booking, cancellable, registration.seats[0].currency, language, now_ms
         )
         is_course = len(active) > 1 and not await self._series_reader.is_sold_individually(
             access.cached_event.event
@@ -171,29 +175,31 @@ class BookingSection:
                 for occurrence in (current, active[0])
             )
             terms = occurrence_refund_terms(current_spec, first_spec, now_ms, language)
+        # Cancelling together is offered only for several occurrences.
         cancellable_times = cancellable_times if len(cancellable_times) > 1 else []
-        payer = registration if current.is_active or not active else active[0].registration
-        pay_label = await self._pay_button(payer, order, language)
-        may_cancel_alone = has_full_refund_offer(
-            current.event.spec, registration, now_ms
-        )  # after rescheduling
+        paying_registration = registration if current.is_active or not active else active[0].registration
+        pay_label = await self._pay_button(paying_registration, booking, language)
+        # Even in a course, an occurrence that was rescheduled can be cancelled by itself.
+        may_cancel_alone = has_full_refund_offer(current.event.spec, registration, now_ms)
         others_stay = all(other.is_active for other in others)
         return BookingSectionView(
-            other_links,
-            total,
-            due,
-            pay_label,
-            cancellable_times,
-            refund,
-            fee,
-            is_course and not may_cancel_alone,
-            terms,
-            _bank_transfer(order, self._fmt(language)),
-            others_stay,
-            signer.link(payer.id, payer.holder),
-            _expired_occurrences(registration, occurrences, self._fmt(language)),
-            self._cancelled_view(occurrences, language) if registration.status in ACTIVE else None,
-            _active_view(active, self._fmt(language)) if current.is_active and len(active) > 1 else None,
+            dates=other_links,
+            total=total,
+            due=due,
+            pay_button_label=pay_label,
+            cancellable_dates=cancellable_times,
+            cancellation_refund=refund,
+            cancellation_fee=fee,
+            whole=is_course and not may_cancel_alone,
+            terms=terms,
+            transfer=_bank_transfer(booking, self._fmt(language)),
+            others_stay=others_stay,
+            payer_link=signer.link(paying_registration.id, paying_registration.holder),
+            expired=_expired_occurrences(registration, occurrences, self._fmt(language)),
+            gone=self._cancelled_view(occurrences, language) if registration.status in ACTIVE else None,
+            active=_active_view(active, self._fmt(language))
+            if current.is_active and len(active) > 1
+            else None,
         )
 
     def _fmt(self, language: str) -> Formatter:
@@ -201,7 +207,7 @@ class BookingSection:
 
     async def _format_amounts(
         self,
-        order: OrderOccurrences,
+        booking: OrderOccurrences,
         cancellable: Sequence[BookedOccurrence],
         currency: str,
         language: str,
@@ -209,8 +215,8 @@ class BookingSection:
     ) -> list[str]:
         """The total, the amount due, and the refund and fee for `cancellable`; each is empty if zero."""
         sums = (
-            order.total_minor,
-            order.due_minor,
+            booking.total_minor,
+            booking.due_minor,
             *refund_and_fee_if_cancelled(
                 cancellable, await self._booked_occurrences.cancellation_fees(cancellable, now_ms), now_ms
             ),
@@ -255,23 +261,24 @@ class BookingSection:
             ],
         )
 
-    async def _pay_button(self, payer: Registration, order: OrderOccurrences, language: str) -> str:
-        """The button's label: the amount and number of occurrences that one online payment covers. Empty
-        if nothing can be paid online."""
-        occurrences = order.held
-        transferred = dict[str, int]()
-        if is_incomplete(payer):
+    async def _pay_button(self, registration: Registration, booking: OrderOccurrences, language: str) -> str:
+        """Return the label with the amount and occurrences that one online payment covers, or "" if none."""
+        occurrences = booking.held
+        transferred_due = dict[str, int]()
+        if is_incomplete(registration):  # its seats are only held until the whole booking is paid
             unpaid = await self._purchases.payable_holds(occurrences)
         else:
-            unpaid = await self._purchases.unpaid_confirmed(payer, occurrences)
-            transferred = order.transferred_due()
+            unpaid = await self._purchases.unpaid_confirmed(registration, occurrences)
+            transferred_due = booking.transferred_due()
         payable = [occurrence for occurrence in occurrences if occurrence.registration in unpaid]
         if not payable:
             return ""
-        others = [occurrence for occurrence in order.transferred if occurrence.registration.id in transferred]
+        others = [
+            occurrence for occurrence in booking.transferred if occurrence.registration.id in transferred_due
+        ]
         count = len({occurrence.event.id for occurrence in (*payable, *others)})
         due = self._fmt(language).money(
-            total_amount_due(payable) + sum(transferred.values()), payer.seats[0].currency
+            total_amount_due(payable) + sum(transferred_due.values()), registration.seats[0].currency
         )
         words = texts(language, "pages")
         return str(words["several_pay_now" if count > 1 else "pay_now"].format(amount=due, count=count))
@@ -287,7 +294,7 @@ def _ticket_start(occurrence: BookedOccurrence, fmt: Formatter) -> str:
     return fmt.when(spec.starts_ms(), spec.time_zone)
 
 
-def _bank_transfer(order: OrderOccurrences, fmt: Formatter) -> BankTransferView | None:
-    transfer = bank_transfer_view(order.held, order.due_minor, fmt)
-    currency = order.held[0].registration.seats[0].currency
-    return transfer and with_transfer_code(BankTransferView(*transfer), order.due_minor, currency)
+def _bank_transfer(booking: OrderOccurrences, fmt: Formatter) -> BankTransferView | None:
+    transfer = bank_transfer_view(booking.held, booking.due_minor, fmt)
+    currency = booking.held[0].registration.seats[0].currency
+    return transfer and with_transfer_code(BankTransferView(*transfer), booking.due_minor, currency)

@@ -1,10 +1,10 @@
-"""The pages of a pass (a ticket for several visits to a series): remaining visits, the dates on offer, and
-withdrawing from the purchase.
+"""The pages of a pass, a ticket for several visits to a series, such as ten yoga classes.
 
-Stored fields and text keys call a pass `card`.
+The pass is one registration, whose page shows the remaining visits and the occurrences (dates) on offer. Each
+booked visit is another registration, which names its pass in `visit.card`. Text keys also call a pass `card`.
 
-The law prescribes the withdrawal button, its wording and its confirmation step (Directive 2011/83/EU, Article
-11a).
+For some days, the buyer may withdraw from the purchase. The law prescribes the withdrawal button, its wording
+and its confirmation step (Directive 2011/83/EU, Article 11a).
 """
 
 from __future__ import annotations
@@ -97,31 +97,29 @@ class PassLinkView(NamedTuple):
 
 @dataclass(slots=True)
 class PassSectionView:
-    """The pass section of a registration's page.
-
-    - `left`, `visits`: the remaining and the total number of visits.
-    - `until`: the last day on which the pass is valid.
-    - `begins`: the first day that can be booked.
-    - `withdraw`: the last day of the withdrawal period; empty once it is over.
-    - `paid`: nothing is due, so visits can be booked.
-    - `ticket`: the ticket type that each visit uses, if there are several.
-    - `later`: the cursor for more occurrences.
-    - `goes_on`: the series has upcoming occurrences that are not booked with the pass.
-    """
+    """The pass section of a registration's page."""
 
     left: int
+    """The number of remaining visits, out of `visits`."""
     visits: int
     until: str
+    """The last day on which the pass is valid."""
     valid: bool
     dates: Sequence[BookableOccurrence]
     booked: Sequence[BookedVisit]
     past: Sequence[BookedVisit]
     begins: str
+    """The first day that can be booked; empty if there is no such limit."""
     withdraw: str
+    """The last day of the withdrawal period; empty once it is over."""
     paid: bool
+    """Whether nothing is due, so that visits can be booked."""
     ticket: str
+    """The name of the ticket type that each visit uses, if there are several types."""
     later: str
+    """The cursor for the next page of `dates`; empty on the last page."""
     goes_on: bool
+    """Whether the series has upcoming occurrences that are not booked with the pass."""
 
 
 @dataclass(frozen=True)
@@ -172,6 +170,8 @@ class PassSections:
         words = texts(self._pages.language(request), "pages")
         note = ""
         if visit_pass.status is RegistrationStatus.CONFIRMED:
+            # A cancelled visit returns to the pass, unless it was cancelled too late (`spent`). Until it
+            # has returned, it is still listed in the pass's `uses`.
             is_restored = event.status is EventStatus.CANCELLED or not consumes_visit(registration)
             if is_restored and all(use.id != visit.id for use in pass_state(visit_pass).uses):
                 note = words["card_visit_again"]
@@ -188,14 +188,14 @@ class PassSections:
             return None
         spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
         (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
+        # Visits start after the withdrawal period, unless the buyer asked to begin early.
         begin_early = (
             personal_data.person is not None
             and personal_data.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
         begins_ms = self._passes.earliest_start_ms(access, begins_early=begin_early)
         until_ms = valid_until_ms(spec, visit_pass)
-        confirmed = visit_pass.status is RegistrationStatus.CONFIRMED
-        remaining = visits_left(spec, visit_pass) if confirmed else 0
+        remaining = visits_left(spec, visit_pass) if visit_pass.status is RegistrationStatus.CONFIRMED else 0
         visits = await self._used_visits(event.organizer, visit_pass)
         upcoming = [visit for visit in visits if visit.value.starts_ms > now_ms]
         booked = {visit.value.date for visit in upcoming}
@@ -211,11 +211,11 @@ class PassSections:
         type_name = series.ticket_name(type_key) if series else None
         zone, fmt = spec.time_zone, self._pages.formatter(request)
         return PassSectionView(
-            remaining,
-            total_visits(spec, visit_pass),
-            fmt.day(until_ms - 1, zone),
-            now_ms < until_ms,
-            [
+            left=remaining,
+            visits=total_visits(spec, visit_pass),
+            until=fmt.day(until_ms - 1, zone),  # the end is exclusive
+            valid=now_ms < until_ms,
+            dates=[
                 BookableOccurrence(
                     offer.event.id,
                     fmt.when(offer.event.spec.starts_ms(), zone),
@@ -223,20 +223,20 @@ class PassSections:
                 )
                 for offer in shown_offers
             ],
-            [await self._booked_visit_view(visit, visit_pass, fmt) for visit in reversed(upcoming)],
-            [
+            booked=[await self._booked_visit_view(visit, visit_pass, fmt) for visit in reversed(upcoming)],
+            past=[
                 await self._booked_visit_view(visit, visit_pass, fmt)
                 for visit in visits
                 if visit not in upcoming
             ],
-            fmt.day(begins_ms, zone) if begins_ms and remaining else "",
-            fmt.day(withdrawal_ends_ms(spec, visit_pass) - 1, zone)
+            begins=fmt.day(begins_ms, zone) if begins_ms and remaining else "",
+            withdraw=fmt.day(withdrawal_ends_ms(spec, visit_pass) - 1, zone)
             if may_withdraw(spec, visit_pass, now_ms)
             else "",
-            is_paid,
-            "" if type_name is None else type_name.best(language),
-            shown_offers[-1].event.spec.starts_local if len(offers) > _OFFERED_MAX else "",
-            bool(
+            paid=is_paid,
+            ticket="" if type_name is None else type_name.best(language),
+            later=shown_offers[-1].event.spec.starts_local if len(offers) > _OFFERED_MAX else "",
+            goes_on=bool(
                 series
                 and any(occurrence.event not in booked for occurrence in active_occurrences(series, now_ms))
             ),
@@ -362,6 +362,7 @@ class PassPages:
         (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
         person = personal_data.person
         defaults = {} if person is None else {"name": person.name, "email": person.email}
+        # Simulate the withdrawal to show the refund, and what is kept for visits already made.
         early_check_ins = await self._passes.visits.checked_in_early(event.organizer, visit_pass)
         withdrawn_pass = if_withdrawn(event, visit_pass, now_ms, early_check_ins)
         statement = holder_statement([(event, withdrawn_pass)])

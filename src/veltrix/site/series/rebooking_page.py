@@ -1,5 +1,9 @@
-"""Two sections of a registration's page, with their forms: rebooking to another occurrence of the same
-series, and claiming the refund for a cancelled occurrence."""
+"""The sections and forms of a registration's page for moving to another date, and for claiming a refund.
+
+Each date (occurrence) of a series is an event of its own. If the series allows it, a buyer can rebook from
+Monday to Friday, which replaces Monday's registration with a new one. If the organizer has cancelled Monday,
+the buyer can claim the money back instead.
+"""
 
 from __future__ import annotations
 
@@ -76,8 +80,8 @@ class RebookingSections:
         alternatives = await self._rebookings.alternatives(access.registration, access.cached_event.event)
         language = self._pages.language(request)
         event = access.cached_event.event
-        series = "" if event.spec.series is None else f"/e/{event.organizer}/{event.spec.series.id}"
-        if alternatives is None:
+        series_path = "" if event.spec.series is None else f"/e/{event.organizer}/{event.spec.series.id}"
+        if alternatives is None:  # it cannot be rebooked; an empty list means that no date has room
             is_cancelled = event.status is EventStatus.CANCELLED and access.registration.status in ACTIVE
             # For a cancelled occurrence, the cancellation mail promised information on this page.
             if not (is_cancelled and event.spec.is_date):
@@ -85,7 +89,7 @@ class RebookingSections:
             # Rebooking may be allowed although no date is available yet, as in a course.
             allowed_series = await self._rebookings.series_if_allowed(access.registration, event)
             reason = "" if allowed_series else texts(language, "pages")["date_not"]
-            return {"dates": [], "instead": None, "why": reason, "series": series}
+            return {"dates": [], "instead": None, "why": reason, "series": series_path}
         zone = event.spec.time_zone
         fmt = self._pages.formatter(request)
         entry_slots = entry_times(event.spec, access.registration)
@@ -100,7 +104,7 @@ class RebookingSections:
             )
             for occurrence in alternatives
         ]
-        due_minor = due_again_minor(event, access.registration)
+        due_minor = due_again_minor(event, access.registration)  # refunded money must be paid again
         due = fmt.money(due_minor, access.registration.seats[0].currency) if due_minor else ""
         refunds_from_ms = await self._rebookings.replacements.refunds_from_ms(
             access.registration, access.cached_event.event
@@ -113,14 +117,13 @@ class RebookingSections:
             "times": [(slot.key, slot_label(event.spec, slot, fmt)) for slot in entry_slots],
             "time": next((slot.key for slot in entry_slots if slot.key in current_slots), ""),
             "same_refunds": refunds_from_ms is not None,
-            "series": series,
+            "series": series_path,
         }
 
     async def _refusal_reason(self, request: HttpRequest, access: RegistrationAccess) -> str:
-        """Return a message if the series allows rebooking but this order was made in test mode or with a
-        pass, otherwise "".
+        """Return why an order made in test mode or with a pass cannot be rebooked, if others could be.
 
-        Text keys call test mode `practice` and a pass `card`.
+        Otherwise return "". Text keys call test mode `practice` and a multi-visit pass `card`.
         """
         registration = access.registration
         words = texts(self._pages.language(request), "pages")
@@ -149,10 +152,10 @@ class RebookingSections:
 
     async def refund_section(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """The formatted refund that can be claimed for a cancelled occurrence; empty if there is none."""
-        minor = await self.claimable_refund_minor(access)
+        refund_minor = await self.claimable_refund_minor(access)
         return (
-            self._pages.formatter(request).money(minor, access.registration.seats[0].currency)
-            if minor
+            self._pages.formatter(request).money(refund_minor, access.registration.seats[0].currency)
+            if refund_minor
             else ""
         )
 
@@ -169,6 +172,7 @@ class RebookingSections:
             return 0
         if await self._refunds.chargebacks(access):
             return 0
+        # Simulate the organizer's decision to refund, and return how much more would then be owed.
         return statement_of(event, if_decided(event, registration)).owed_minor - statement.owed_minor
 
 
@@ -201,6 +205,7 @@ class RebookingPages:
         query = ""
         if await self._sections.claimable_refund_minor(access):
             command = ReturnMoney(registration.id)
+            # The command's id derives from this name, so a double click submits the same command.
             request_name = f"{registration.id}/{registration.version}"
             # Schedule the check that sends online refunds before the command is submitted.
             await self._submitter.announcer.announce(
@@ -212,7 +217,7 @@ class RebookingPages:
                 )
                 is None
             ):
-                query = "&done=pending"
+                query = "&done=pending"  # the command is not decided yet
         return self._pages.redirect(request, f"/r/{access.link}", query)
 
     @html_page("POST", "/r/{link}/date", "dateForm", Audience.CONTACT, "date_taken")
@@ -232,6 +237,7 @@ class RebookingPages:
             )
         except Problem as problem:
             return await self._registration_pages.page(request, access, problem=problem)
+        # Do not reveal the new registration's secret link if somebody else holds it by now.
         if not await self._rebookings.has_same_holder(access.registration, new_registration):
             return self._pages.redirect(request, f"/r/{access.link}")
         link = self._signer.link(new_registration.id, new_registration.holder)

@@ -107,11 +107,11 @@ class MyTicketsOperations:
         self._tasks: set[asyncio.Task[None]] = set()
         self._rate_limits = RateLimiter(
             clock,
-            1 / limits.MY_TICKETS_INTERVAL_S,
-            limits.MY_TICKETS_BURST,
-            settings.current.trusted_proxies,
-            settings.current.rate_buckets,
-            "my tickets ",
+            rate_per_s=1 / limits.MY_TICKETS_INTERVAL_S,
+            burst=limits.MY_TICKETS_BURST,
+            trusted_proxies=settings.current.trusted_proxies,
+            buckets=settings.current.rate_buckets,
+            name="my tickets ",
         )
 
     @html_page("GET", "/tickets", "myTicketsPage", Audience.EVERYBODY)
@@ -126,6 +126,7 @@ class MyTicketsOperations:
         if RERENDER_FIELD in values:
             return await self._render(request, values)
         try:
+            # Keep one character too many, so that an overlong address is refused and not cut off.
             email = values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
             self._start_lookup(request, email, self._pages.language(request))
         except Problem as problem:
@@ -176,14 +177,19 @@ class MyTicketsOperations:
         matches: Sequence[TicketMatch],
         language: str | None,
     ) -> None:
+        """Mail the links for one organizer.
+
+        A match has a `buyer` if the person has transferred the tickets. Their encrypted data (`box`) is then
+        stored there, because the registration may have a new contact.
+        """
         first = matches[0]
         encrypted_contact = first.registration.box if first.buyer is None else first.buyer.box
         (person,) = await decrypt_payloads(self._vault, first.registration.event, [encrypted_contact])
         default_locale = first.event.spec.title.default if person is None else person.locale
         locale = language or default_locale
         branding = await self._brandings.find(organizer)
-        offered = written_languages(branding.languages, first.event.spec.languages)
-        language = regional(language_of(locale, among=offered), branding.region)
+        offered_languages = written_languages(branding.languages, first.event.spec.languages)
+        language = regional(language_of(locale, among=offered_languages), branding.region)
         per_event = Counter(match.event.id for match in matches if match.buyer is None)
         earliest_first = sorted(matches, key=lambda match: match.event.spec.starts_ms())
         fmt = Formatter(language, self._clock.now_ms(), read_later=True)
@@ -192,13 +198,14 @@ class MyTicketsOperations:
                 url=self._link_builder.page(link),
                 title=event.spec.title.best(locale),
                 when=event_card(event.spec, locale, fmt).when,
-                refund_owed=buyer is None and registration.status not in ACTIVE,
-                one_of_several=buyer is None and per_event[event.id] > 1,
+                # The finder returns an ended registration only if it is owed a refund.
+                refund_owed=former_buyer is None and registration.status not in ACTIVE,
+                one_of_several=former_buyer is None and per_event[event.id] > 1,
                 tickets=_ticket_counts(event, registration, language),
                 registered_at=fmt.ago(registration.decided_ms, event.spec.time_zone, with_time=True),
-                transferred=buyer is not None,
+                transferred=former_buyer is not None,
             )
-            for event, registration, link, buyer in earliest_first[: limits.MY_TICKETS_LINKS_MAX]
+            for event, registration, link, former_buyer in earliest_first[: limits.MY_TICKETS_LINKS_MAX]
         ]
         mail = MyTicketsMail(language, branding.name or organizer, registrations)
         # The period number is the deduplication key, so at most one mail is sent per period.
@@ -221,10 +228,11 @@ class MyTicketsOperations:
 
 
 def _ticket_counts(event: Event, registration: Registration, language: str) -> list[tuple[int, str]]:
+    """Return the count and title of each ticket type. A group ticket counts once, without its members."""
     counts = []
-    for key, count in Counter(
+    for type_key, count in Counter(
         ticket.category for ticket in registration.tickets() if not ticket.part_of
     ).items():
-        ticket_type = event.spec.ticket_type(key)
-        counts.append((count, key if ticket_type is None else ticket_type.title.best(language)))
+        ticket_type = event.spec.ticket_type(type_key)
+        counts.append((count, type_key if ticket_type is None else ticket_type.title.best(language)))
     return counts

@@ -1,5 +1,8 @@
-"""Resends a person's tickets for one event by mail, on a page and through the API. The notification service
-sends the mail; this module only queues an admin action for it.
+"""Resends a person's tickets for one event by mail, on a page and through the API.
+
+Somebody who has lost their tickets enters their e-mail address. This module only queues a request (an
+`AdminAction`), and the notification service finds the tickets and sends the mail. The request names the
+address by its keyed hash, `person`.
 
 The response is always the same, so it does not reveal whether an address is registered.
 """
@@ -82,15 +85,15 @@ class ResendTicketsOperations:
         self._settings = settings
         self._event_cache = event_cache
         self._registrations = registrations
-        self._settings_store = notification_ports.notification_settings
+        self._admin_actions = notification_ports.notification_settings
         self._pages = pages
         self._rate_limits = RateLimiter(
             clock,
-            1 / limits.TICKET_REQUEST_INTERVAL_S,
-            limits.TICKET_REQUEST_BURST,
-            settings.current.trusted_proxies,
-            settings.current.rate_buckets,
-            "tickets ",
+            rate_per_s=1 / limits.TICKET_REQUEST_INTERVAL_S,
+            burst=limits.TICKET_REQUEST_BURST,
+            trusted_proxies=settings.current.trusted_proxies,
+            buckets=settings.current.rate_buckets,
+            name="tickets ",
         )
 
     @html_page("GET", "/tickets/{event}", "ticketsPage", Audience.EVERYBODY, "unknown_event")
@@ -151,7 +154,7 @@ class ResendTicketsOperations:
         )
         person = access.registration.person
         await queue_ticket_resend(
-            self._clock, self._settings_store, access.cached_event, {person: idempotency_key}
+            self._clock, self._admin_actions, access.cached_event, {person: idempotency_key}
         )
 
     async def _load_event(self, request: HttpRequest) -> CachedEvent:
@@ -162,8 +165,7 @@ class ResendTicketsOperations:
         return cached_event
 
     async def _send(self, request: HttpRequest, cached_event: CachedEvent, email: str) -> None:
-        """Resend the tickets of an address. Raises `Problem` if it is invalid or the rate limit is
-        exceeded."""
+        """Resend the tickets of an address. Raises `Problem` for an invalid address or too many requests."""
         person = cached_event.hashes.person(email_spellings("/email", email)[0])
         client = self._rate_limits.address(request.scope, request.headers)
         wait_s = self._rate_limits.take(client, cached_event.event.id, dedup_key=person)
@@ -172,23 +174,28 @@ class ResendTicketsOperations:
         await self.send_to(cached_event, person, email)
 
     async def send_to(self, cached_event: CachedEvent, person: str, email: str) -> None:
-        """Resend a person's tickets, at most once per period of `TICKET_RESEND_INTERVAL_S`. `person` is the
-        keyed hash of the address."""
-        event = cached_event.event.id
+        """Resend the tickets that a person has as a contact or as a guest.
+
+        Requests in the same period of `TICKET_RESEND_INTERVAL_S` share an idempotency key, and so send only
+        once.
+        """
+        event_id = cached_event.event.id
         period = self._clock.now_ms() // 1000 // limits.TICKET_RESEND_INTERVAL_S
-        registrations = {
+        registration_ids = {
             registration.id
-            for query in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person))
+            for query in (Filter(event_id, ACTIVE, person=person), Filter(event_id, ACTIVE, guest=person))
             for registration in await self._queries.registrations(
                 query, after=-1, limit=limits.TICKET_RESEND_ORDERS_MAX
             )
         }
-        mail_count = len(registrations)
+        mail_count = len(registration_ids)
         request_id = f"{person} {period}"
+        # Each registration counts towards the address's mail limit. A request that finds none is queued too,
+        # without using up the limit.
         if not mail_count or await self._mail_limit.admit(Allowance.LINKS, email, request_id, mail_count):
-            idempotency_key = f"tickets {event} {person} {period}"
+            idempotency_key = f"tickets {event_id} {person} {period}"
             await queue_ticket_resend(
-                self._clock, self._settings_store, cached_event, {person: idempotency_key}
+                self._clock, self._admin_actions, cached_event, {person: idempotency_key}
             )
 
     def _render(

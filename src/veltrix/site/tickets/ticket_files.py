@@ -1,5 +1,9 @@
-"""The downloads behind a registration's link: tickets as PDF, the event as an iCalendar file, and wallet
-passes for Apple and Google Wallet."""
+"""The downloads behind a registration's secret link: a PDF, a calendar file, and Apple and Google Wallet
+passes.
+
+Each handler first loads the valid tickets that the link gives access to. `seat` in a path is a ticket's
+number.
+"""
 
 from __future__ import annotations
 
@@ -79,19 +83,20 @@ class TicketDownloads:
         spec = tickets.event.spec
         access = tickets.access
         language = self._pages.language(request)
-        latest = await latest_sequence(self._queries, access.cached_event)
-        uid, sequence = entry_identity(access.registration.id, access.seat, tickets.contact, latest)
+        event_sequence = await latest_sequence(self._queries, access.cached_event)
+        uid, sequence = entry_identity(access.registration.id, access.seat, tickets.contact, event_sequence)
         calendar = new_calendar("PUBLISH")
-        for day_uid, day, cancelled in calendar_periods(spec, uid, tickets.schedule):
+        # An event with several days or time slots can have a calendar entry for each.
+        for period_uid, period, cancelled in calendar_periods(spec, uid, tickets.schedule):
             entry = build_calendar_entry(
-                sanitize_multiline(day.title.best(language)),
-                sanitize_multiline(day.venue.best(language)) if day.venue else None,
-                (day.starts_ms(), day.ends_ms()),
+                sanitize_multiline(period.title.best(language)),
+                sanitize_multiline(period.venue.best(language)) if period.venue else None,
+                (period.starts_ms(), period.ends_ms()),
                 self._links.event_page(tickets.event.id),
                 cancelled=cancelled,
                 join_url=join_url_for(tickets.event, access.registration),
             )
-            entry.add("uid", day_uid)
+            entry.add("uid", period_uid)
             entry.add("sequence", sequence)
             entry.add("dtstamp", utc_datetime(self._clock.now_ms()))
             calendar.add_component(entry)
@@ -115,33 +120,32 @@ class TicketDownloads:
 
     @html_page("GET", "/r/{link}/apple-wallet/{seat}", "applePass", Audience.HOLDER)
     async def apple_wallet_pass(self, request: HttpRequest) -> HttpResponse:
-        passes = self._settings.current.apple_passes
-        if passes is None:
+        pass_writer = self._settings.current.apple_passes
+        if pass_writer is None:
             raise Problem("not_found")
         content = await self._wallet_pass_content(request)
-        pkpass = passes.write(content, self._updates.update_service(content))
+        pkpass = pass_writer.write(content, self._updates.update_service(content))
         return HttpResponse(200, pkpass, _attachment_headers(f"{content.ticket_number}.pkpass"), PKPASS)
 
     @html_page("GET", "/r/{link}/google-wallet/{seat}", "googlePass", Audience.HOLDER)
     async def google_wallet_pass(self, request: HttpRequest) -> HttpResponse:
         """Redirect to Google's page that adds the ticket to the wallet."""
-        passes = self._settings.current.google_passes
-        if passes is None:
+        pass_links = self._settings.current.google_passes
+        if pass_links is None:
             raise Problem("not_found")
         content = await self._wallet_pass_content(request)
         now_s = self._clock.now_ms() // 1000
         try:
-            location = await self._updates.google_save_link(content, passes, now_s)
+            location = await self._updates.google_save_link(content, pass_links, now_s)
         except PortError as error:  # fall back to a self-contained link, which gets no updates
             _log.warning("wallet_not_reached", error=str(error))
-            location = passes.link(content, now_s)
+            location = pass_links.link(content, now_s)
         return HttpResponse(
             303, b"", [(b"location", location.encode()), *SECURITY_HEADERS], b"text/html; charset=utf-8"
         )
 
     async def _wallet_pass_content(self, request: HttpRequest) -> WalletPassContent:
-        """The wallet pass content of the ticket in the path. Raises `Problem` not_found if the ticket is not
-        valid."""
+        """Return the pass content of the ticket in the path. Raises `Problem` if the ticket is not valid."""
         tickets = await self._tickets.load_valid_tickets(request)
         ticket_number = request.params["seat"]
         ticket = next(
@@ -163,6 +167,7 @@ class TicketDownloads:
         )
 
     def _pdf_data(self, request: HttpRequest, tickets: ValidTickets) -> dict[str, Any]:
+        """Return the values for the PDF template, with one entry in "people" for each ticket."""
         language = self._pages.language(request)
         page_view = event_view(tickets.event, language, self._clock.now_ms())
         registration = tickets.access.registration
@@ -182,12 +187,13 @@ class TicketDownloads:
                     "name": sanitize_multiline(ticket.attendee or tickets.view.name),
                     "when": ticket_times(ticket.number),
                     "ticket": sanitize_multiline(ticket.title),
-                    "spot": sanitize_multiline(ticket.spot),
+                    "spot": sanitize_multiline(ticket.spot),  # the reserved seat
                     "more": fmt.comma.join(
                         sanitize_multiline(addon.title)
                         for addon in ticket.addons
                         if addon.active and not addon.waits
                     ),
+                    # `ticket.ticket` is the signed ticket code. The QR code holds it as part of a URL.
                     "code": self._links.ticket_page(tickets.event.id, ticket.ticket),
                     "text": ticket.ticket,
                 }

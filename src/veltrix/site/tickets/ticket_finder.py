@@ -1,4 +1,8 @@
-"""Finds a person's registrations across an organizer's events, by e-mail address.
+"""Finds a person's registrations and secret links across an organizer's events, by e-mail address.
+
+This serves people who have lost their tickets. Ada is found as the contact of a registration, as a guest on
+somebody else's, and as a former buyer: after giving her ticket to Ben, she still needs the link to her
+payments and invoices (her "order").
 
 Registrations are indexed by `person`, a hash of the address with a different key for each event, so a lookup
 must query every current event. Only one lookup runs at a time, to leave database capacity for ticket sales.
@@ -89,12 +93,14 @@ class TicketFinder:
         async with self._lock:
             await self._refresh_current_events()
             events = self._current_events.get(organizer, ())
-            email_hashes = [(event, hashes.person(email)) for event, hashes in events for email in emails]
-            people = list(dict.fromkeys([*email_hashes, *extra_hashes]))
+            email_hashes = [
+                (event_id, hashes.person(email)) for event_id, hashes in events for email in emails
+            ]
+            lookup_keys = list(dict.fromkeys([*email_hashes, *extra_hashes]))
             matches = list[TicketMatch]()
-            for start in range(0, len(people), _CONCURRENT_QUERIES):
+            for start in range(0, len(lookup_keys), _CONCURRENT_QUERIES):
                 lookups = [
-                    self._find_for_event(*pair) for pair in people[start : start + _CONCURRENT_QUERIES]
+                    self._find_for_event(*pair) for pair in lookup_keys[start : start + _CONCURRENT_QUERIES]
                 ]
                 for event_matches in await asyncio.gather(*lookups):
                     matches += event_matches
@@ -103,38 +109,39 @@ class TicketFinder:
                 await asyncio.sleep(0)  # a file-based ledger never suspends, so yield to other requests
         return matches
 
-    async def _find_for_event(self, event: str, person: str) -> list[TicketMatch]:
+    async def _find_for_event(self, event_id: str, person: str) -> list[TicketMatch]:
         queries = self._queries
         links: list[tuple[Registration, str]] = []
         for query_filter in (
-            Filter(event, ACTIVE | {RegistrationStatus.UNVERIFIED}, person=person),
-            Filter(event, ACTIVE, guest=person),
-            Filter(
-                event, _ENDED_STATUSES, person=person, payments=_REFUND_DUE
-            ),  # their page explains the refund
+            Filter(event_id, ACTIVE | {RegistrationStatus.UNVERIFIED}, person=person),
+            Filter(event_id, ACTIVE, guest=person),
+            # An ended registration is listed while its page has a refund to explain.
+            Filter(event_id, _ENDED_STATUSES, person=person, payments=_REFUND_DUE),
         ):
             # The cursor -1 starts at the first row.
-            for match in await queries.registrations(query_filter, -1, limits.PAGE_MAX_ROWS):
+            for found in await queries.registrations(query_filter, -1, limits.PAGE_MAX_ROWS):
                 links += [
-                    (match, link) for link in self._links(match, person, guest=query_filter.guest is not None)
+                    (found, link) for link in self._links(found, person, guest=query_filter.guest is not None)
                 ]
-        buyers = await self._previous_holdings(event, person)
-        view = await queries.event(event) if links or buyers else None
+        former_buyers = await self._previous_holdings(event_id, person)
+        view = await queries.event(event_id) if links or former_buyers else None
         if view is None:
             return []
         matches = {link: TicketMatch(view.event, registration, link) for registration, link in links}
-        for buyer in buyers:
-            if order := await self._match_transferred_order(view.event, buyer):
-                matches.setdefault(order.link, order)
+        for buyer in former_buyers:
+            if buyer_match := await self._match_transferred_order(view.event, buyer):
+                matches.setdefault(buyer_match.link, buyer_match)
         return list(matches.values())
 
-    async def _previous_holdings(self, event: str, person: str) -> list[BuyerContact]:
-        """Return the person's buyer records in registrations that they no longer actively hold, such as
-        after a ticket transfer.
+    async def _previous_holdings(self, event_id: str, person: str) -> list[BuyerContact]:
+        """Return the person's buyer records in registrations that they no longer actively hold.
+
+        A transferred registration is indexed under its new holder, so it is found through the person's
+        history: the decisions on their commands, each with the fact that records its change.
         """
         registration_ids = []
         for decision, numbered_fact in await self._queries.history(
-            event, person, after=-1, limit=limits.PAGE_MAX_ROWS
+            event_id, person, after=-1, limit=limits.PAGE_MAX_ROWS
         ):
             fact = None if numbered_fact is None else numbered_fact.fact
             # A decision's subject is the id of the registration or event that the command concerned.
@@ -154,8 +161,10 @@ class TicketFinder:
         ]
 
     async def _match_transferred_order(self, event: Event, buyer: BuyerContact) -> TicketMatch | None:
-        """Return a match for the buyer's order if its transferred tickets have a payment, a charge or an
-        invoice.
+        """Return a match for the buyer's order if its transferred tickets have a payment, charge or invoice.
+
+        The order has a part in each registration to which its tickets went, and the statement sums up their
+        money.
         """
         parts = await self._transferred.of_order(OrderPart(event, buyer.registration, buyer.order))
         statement = orders_statement(
@@ -168,8 +177,8 @@ class TicketFinder:
             or invoices_of(buyer.registration, buyer.order)
         ):
             return None
-        (person,) = await decrypt_payloads(self._vault, event.id, [buyer.box])
-        if person is None or not person.email:  # erased
+        (contact,) = await decrypt_payloads(self._vault, event.id, [buyer.box])
+        if contact is None or not contact.email:  # erased
             return None
         link = buyer_link(self._link_builder.signer, buyer)
         return TicketMatch(next(iter(current_events(parts)), event), buyer.registration, link, buyer)
@@ -207,6 +216,5 @@ class TicketFinder:
 
 
 def _is_current(event: Event, now_ms: int) -> bool:
-    """Whether attendees may still need their tickets or payment details: the event is no draft and did not
-    end long ago."""
+    """Whether attendees may still need the event's tickets or payment details."""
     return event.status is not EventStatus.DRAFT and event.spec.ends_ms() + limits.MY_TICKETS_KEPT_MS > now_ms

@@ -1,9 +1,11 @@
-"""Updates wallet passes (tickets in Apple or Google Wallet) when their event or ticket changes, if the
-operator has enabled that.
+"""Keeps wallet passes (tickets in Apple or Google Wallet) up to date, if the operator has enabled that.
 
-A wallet pass is recorded when an iPhone registers for its updates, or when it is sent to Google. Facts from
-the log mark records as due, and a background loop compares them with their tickets. Because facts can be
-lost, every record is also checked daily until its event is over.
+A wallet pass is recorded when an iPhone registers for its updates, or when it is sent to Google. Suppose that
+the event's venue then changes. `apply_fact` learns of the change, and a background loop marks the event's
+records as due. `_update` rebuilds each pass and compares its hash with the stored one. A changed pass is
+uploaded to Google, while iPhones get a push notification and fetch it themselves.
+
+Notices of changes (facts) can be lost, so every record is also checked daily until its event is over.
 """
 
 from __future__ import annotations
@@ -164,6 +166,7 @@ class WalletUpdates:
         content = pass_content(
             self._links, registration, event, view, ticket, branding, language, self._ports.clock.now_ms()
         )
+        # The pass has an outdated holder version, so it must not show the current name and code.
         if content.holder != serial.holder:
             content = content._replace(holder=serial.holder, name="", qr_url="", ticket_code="")
         return content
@@ -191,7 +194,10 @@ class WalletUpdates:
         return is_new
 
     async def remove_phone(self, serial: str, device: str) -> None:
-        """Unregister an iPhone from updates of a wallet pass."""
+        """Unregister an iPhone from updates of a wallet pass.
+
+        `change` returns None after a concurrent write, so each loop reads its record again and retries.
+        """
         while (
             wallet_pass := await self.passes.get(_NO_ORGANIZER, serial)
         ) is not None and device in wallet_pass.value.phones:
@@ -245,9 +251,7 @@ class WalletUpdates:
         return links.short_link(content, now_s)
 
     def apply_fact(self, numbered: NumberedFact) -> None:
-        """Note the event or registration named in a fact (the record of a committed change), and wake the
-        update loop.
-        """
+        """Note which event or registration has changed, and wake the update loop."""
         if self.apple_client is None and self.google_client is None:
             return
         fact = numbered.fact
@@ -255,7 +259,7 @@ class WalletUpdates:
             self._changed_events.add(fact.event)
         elif (
             fact.registration is not None
-            and fact.registration.version > 1
+            and fact.registration.version > 1  # a new registration has no wallet passes yet
             and fact.kind not in _IRRELEVANT_FACTS
         ):
             self._changed_registrations.add(fact.registration.id)
@@ -275,21 +279,28 @@ class WalletUpdates:
                 await client.close()
 
     async def _mark_changed_due(self) -> None:
-        """Mark the wallet passes of changed events and registrations as due now."""
-        for changed, key in ((self._changed_events, "event"), (self._changed_registrations, "about")):
-            while changed:
-                changed_id = next(iter(changed))
-                async for record in self.passes.scan(_NO_ORGANIZER, **{key: changed_id}):
+        """Mark the passes of changed events and registrations as due.
+
+        The index "about" is by registration.
+        """
+        for changed_ids, index_name in (
+            (self._changed_events, "event"),
+            (self._changed_registrations, "about"),
+        ):
+            while changed_ids:
+                changed_id = next(iter(changed_ids))
+                async for record in self.passes.scan(_NO_ORGANIZER, **{index_name: changed_id}):
                     await self.passes.change(record, record.value, due_ms=self._ports.clock.now_ms())
-                changed.discard(changed_id)
+                changed_ids.discard(changed_id)
 
     async def _update(self, record: Record[WalletPassRecord]) -> None:
         """Compare a wallet pass with its ticket; after a change, upload it to Google or notify its
-        iPhones."""
+        iPhones.
+        """
         wallet_pass = record.value
         now_ms = self._ports.clock.now_ms()
         serial = parse_serial(record.id.removeprefix(_GOOGLE_ID_PREFIX))
-        links = self._live_settings.current.google_passes
+        google_links = self._live_settings.current.google_passes
         content = None if serial is None else await self.content(serial, wallet_pass.language)
         if content is None:
             await self.passes.remove(_NO_ORGANIZER, record.id)
@@ -297,8 +308,8 @@ class WalletUpdates:
         content_hash = _content_hash(content)
         expires_ms = await self._expires_ms(content.event)
         if record.id.startswith(_GOOGLE_ID_PREFIX):
-            if content_hash != wallet_pass.shown and links is not None:
-                await self._upload_to_google(content, links)
+            if content_hash != wallet_pass.shown and google_links is not None:
+                await self._upload_to_google(content, google_links)
             wallet_pass.shown = content_hash
         elif content_hash != wallet_pass.shown:
             # Phones fetch the wallet pass immediately, so store it before notifying them.
@@ -324,6 +335,7 @@ class WalletUpdates:
             return
         for device in [*wallet_pass.untold]:
             try:
+                # Skip a phone that is no longer registered. `push` returns False if the device is gone.
                 device_exists = device not in wallet_pass.phones or await self.apple_client.push(
                     wallet_pass.phones[device]
                 )
@@ -348,9 +360,7 @@ class WalletUpdates:
                     del self._uploaded_hashes[next(iter(self._uploaded_hashes))]
 
     async def _expires_ms(self, event: str) -> int:
-        """Return the expiry time of an event's wallet pass records: when the event can no longer be
-        rescheduled.
-        """
+        """Return when an event's records expire: once the event can no longer be rescheduled."""
         spec = (await self._event_cache.latest(event)).event.spec
         return max(spec.ends_ms(), self._ports.clock.now_ms()) + limits.RESCHEDULE_AFTER_END_MS
 
@@ -373,7 +383,11 @@ class WalletUpdates:
         about: Mapping[str, str] = MappingProxyType({}),
         **times: int,
     ) -> None:
-        """Update or create a record, retrying after a concurrent change."""
+        """Update or create a record, retrying after a concurrent change.
+
+        `times` are `due_ms` and `expires_ms`. The first item of `add`'s result says whether the record was
+        created.
+        """
         now_ms = self._ports.clock.now_ms()
         while True:
             record = await records.get(_NO_ORGANIZER, record_id)
