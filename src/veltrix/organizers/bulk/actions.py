@@ -269,6 +269,7 @@ class BulkActionOperations:
             ticket_discontinuation.validate_discontinuation(
                 cached_event.event.spec, body.category, body.to if is_move else None
             )
+            body.to = body.to if is_move else ""
             self._check_message(body)
             statuses = (
                 ACTIVE if await self._gateway.has_journal(cached_event.partition) else ACTIVE - UNDECIDED

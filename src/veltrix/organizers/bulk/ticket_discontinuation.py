@@ -89,10 +89,10 @@ def discontinuation_refund_minor(
     def change(ticket: Ticket) -> Ticket:
         if ticket.number in discontinued and target is not None:
             return reprice_ticket(event, registration, ticket, target, code=None)
-        is_cancelled = ticket.number in discontinued or (
+        is_affected = ticket.number in discontinued or (
             ticket.addon is not UNSET and ticket.addon.ticket in discontinued
         )
-        return replace(ticket, active=False) if is_cancelled else ticket
+        return replace(ticket, active=False) if is_affected and target is None else ticket
 
     balance_after = statement_of(event, with_changed_tickets(event, registration, change))
     return max(0, balance_after.refundable_minor - balance_before.refundable_minor)

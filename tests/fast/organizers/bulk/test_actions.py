@@ -220,6 +220,18 @@ async def test_moving_workshop_tickets_applies_the_new_price():
             assert [seat["category"] for seat in seats] == ["std", "go"]
 
 
+@pytest.mark.parametrize(("action", "refund_minor"), [("move_tickets", 400), ("cancel_tickets", 4000)])
+async def test_action_alone_determines_whether_a_ticket_and_its_workshop_are_refunded(action, refund_minor):
+    """A move to the €6 type keeps the workshop. A cancellation ignores `to`."""
+    reduced = {"key": "reduced", "pools": ["main"], "price": {"amount_minor": 600, "currency": "EUR"}}
+    settings = EVENT_WITH_WORKSHOPS | {"categories": [*EVENT_WITH_WORKSHOPS["categories"], reduced]}
+    async with running_platform() as platform:
+        event = await platform.open_event(**settings)
+        await register_for_workshop(platform, event, "Ada")
+        job = await preview_workshop_action(platform, event, action=action, category="std", to="reduced")
+        assert job["give_back_minor"] == refund_minor
+
+
 async def test_invalid_source_or_target_ticket_type_is_refused():
     async with running_platform() as platform:
         event = await platform.open_event(**EVENT_WITH_WORKSHOPS)
