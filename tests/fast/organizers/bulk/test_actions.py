@@ -11,6 +11,7 @@ from __future__ import annotations
 import io
 from dataclasses import replace
 
+import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.support.organizers.bulk_actions import PAID, register_people, run_bulk_job
