@@ -43,6 +43,7 @@ async def test_killed_draw_resumes_and_matches_its_proof(tmp_path: Path):
             entrants = Entrants(platform.url, key, event, platform.directory / "spool")
             await entrants.enter()
             closed = await entrants.close()
+            platform.process.send_signal(signal.SIGSTOP)  # or it would log its children's deaths as errors
             for child in platform.children():
                 child.kill()
             await platform.kill()
