@@ -37,7 +37,7 @@ def cluster_of(*members, **overrides):
         (cluster_of(member(1), member(2), member(3, learner=True)), "etcd_members", "2"),
         (cluster_of(member(1), member(2), member(3, "http")), "etcd_listener", "http://etcd-3:2379"),
         (cluster_of(*map(member, range(3)), version="3.3.27"), "etcd_version", "3.3.27"),
-        (cluster_of(*map(member, range(3)), complaints=("alarm:NOSPACE",)), "etcd_complains", "NOSPACE"),
+        (cluster_of(*map(member, range(3)), alarms=("alarm:NOSPACE",)), "etcd_complains", "NOSPACE"),
         (cluster_of(*map(member, range(3)), clock_ahead_s=-7.0), "clock_skew", "7.0 s behind"),
     ],
 )
