@@ -26,7 +26,7 @@ STALE_CACHES = {
     # The journal cache advances its position but loses its rows.
     "journal": Patch("veltrix.payments.lists", "[event.id] = position, rows", "[event.id] = position, []"),
     # The refund list ignores the registrations that the search index found.
-    "refunds": Patch("veltrix.payments.bank.refund_list", "in result.registrations]", "in ()]"),
+    "refunds": Patch("veltrix.payments.bank.refund_list", "in result.registrations", "in ()"),
 }
 """Source patches (module, old text, new text) that each break one cache."""
 

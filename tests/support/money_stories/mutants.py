@@ -52,7 +52,7 @@ MUTANTS = (
         48,
         Patch(
             "veltrix.domain.statement",
-            "fees(event, registration, after, charged,",
+            "fees(event, registration, after, numbers_with_fee,",
             "fees(event, registration, after, set(),",
         ),
     ),
@@ -62,8 +62,8 @@ MUTANTS = (
         34,
         Patch(
             "veltrix.domain.money.repricing",
-            "ticket.price_minor + part_minor",
-            "ticket.price_minor + 9 * part_minor",
+            "ticket.price_minor + applied_minor",
+            "ticket.price_minor + 9 * applied_minor",
         ),
     ),
     MoneyMutant(
@@ -104,8 +104,8 @@ MUTANTS = (
         1,
         Patch(
             "veltrix.invoices.reconciler",
-            "        if decided is None:\n",
-            "        await self._ports.vault.destroy([command.box.key_id])\n        if decided is None:\n",
+            "        if outcome is None:\n",
+            "        await self._ports.vault.destroy([command.box.key_id])\n        if outcome is None:\n",
         ),
     ),
     MoneyMutant(
@@ -190,8 +190,8 @@ MUTANTS = (
         145,
         Patch(
             "veltrix.domain.rules.refunds",
-            "if is_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):",
-            "if is_cancelled:",
+            "if is_event_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):",
+            "if is_event_cancelled:",
         ),
     ),
     MoneyMutant(
@@ -200,8 +200,8 @@ MUTANTS = (
         145,
         Patch(
             "veltrix.domain.rules.refunds",
-            "is_exact, paid = context.has(Fix.EXACT_PARTIAL_REFUND),",
-            "is_exact, paid = False,",
+            "is_exact, paid_by_ticket = context.has(Fix.EXACT_PARTIAL_REFUND),",
+            "is_exact, paid_by_ticket = False,",
         ),
     ),
     MoneyMutant(
@@ -210,8 +210,8 @@ MUTANTS = (
         93,
         Patch(
             "veltrix.domain.rules.transfers",
-            "    contact_tickets = {",
-            "    after.card = UNSET\n    contact_tickets = {",
+            "    contact_ticket_numbers = {",
+            "    after.card = UNSET\n    contact_ticket_numbers = {",
         ),
     ),
     MoneyMutant(
