@@ -243,7 +243,7 @@ async def test_a_restore_skips_incomplete_files(replica):
     for level, size in {1: 0, 2: 100, SNAPSHOT_LEVEL: len(content) - 1}.items():
         replica.put(last._replace(level=level, first_txid=1), content[:size])
     replica.check_restore(at=datetime.now(UTC) + timedelta(seconds=1))
-    replica.put(last._replace(first_txid=last.last_txid + 1, last_txid=last.last + 1), content[:200])
+    replica.put(last._replace(first_txid=last.last_txid + 1, last_txid=last.last_txid + 1), content[:200])
     before = replica.uploads()
     replica.check_restore()
     assert replica.uploads() == before
