@@ -190,7 +190,7 @@ async def test_exports_after_a_transfer_separate_old_and_new_holder(platform: Pl
         f"/v1/registrations/{created['link']}/transfer",
         json={"contact": {"name": "Bob", "email": "bob@example.org"}},
     )
-    link = transferred.json().get("link")
+    assert transferred.is_success, transferred.text
     bob = await export(platform, email="bob@example.org")
     assert [decision["request"] for decision in bob["events"][0]["decisions"]] == ["transfer"]
     assert "ada@" not in str(bob).lower()
@@ -201,9 +201,11 @@ async def test_exports_after_a_transfer_separate_old_and_new_holder(platform: Pl
         403,
         410,
     )
-    if link is not None:
-        new_holder_export = (await platform.public.get(f"/v1/registrations/{link}/export")).json()
-        assert "ada@" not in str(new_holder_export).lower()
+    registration = await platform.ledger.registration(created["registration"]["id"])
+    new_link = platform.signer.link(registration.id, registration.holder)
+    new_holder_export = (await platform.public.get(f"/v1/registrations/{new_link}/export")).text.lower()
+    assert "bob@" in new_holder_export
+    assert "ada@" not in new_holder_export
 
 
 async def test_export_after_erasure_has_no_personal_data(platform: Platform):
