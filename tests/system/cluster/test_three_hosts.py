@@ -28,11 +28,11 @@ PAUSE_BETWEEN_ORDERS_S = 2
 LIST_LEADERS_SCRIPT = """on_one /opt/veltrix/bin/python <<END
 from confluent_kafka import ElectionType
 from confluent_kafka.admin import AdminClient
-from veltrix.adapters.kafka.settings import client
+from veltrix.adapters.kafka.settings import client_config
 from veltrix.app.engines import kafka_settings
 from veltrix.config import load
 
-admin = AdminClient(client(kafka_settings(load().config, "test")))
+admin = AdminClient(client_config(kafka_settings(load().config, "test")))
 admin.elect_leaders(ElectionType.PREFERRED).result()
 print(*{partition.leader for partition in admin.list_topics().topics["veltrix.commands"].partitions.values()})
 END"""
