@@ -17,7 +17,7 @@ from typing import Final, cast
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.commands import KIND_OF, ChangeEvent
+from veltrix.domain.commands import KIND_OF
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import first_offset, generation_of
 from veltrix.domain.outcomes import Decision
@@ -25,7 +25,7 @@ from veltrix.domain.state import PartitionState, evolve
 from veltrix.encoding.wire import decode_fact
 from veltrix.ports.ledger import Ledger, LedgerRows, Term
 from veltrix.ports.log import LogIdentity
-from veltrix.processing.batch import collect_changes
+from veltrix.processing.batch import STARTS_BATCH, collect_changes
 
 AUDIT_TERM: Final = Term(epoch=0, revision=1)
 """The fencing token with which the audit writes to its in-memory ledger."""
@@ -74,10 +74,11 @@ def _batches(decisions: Sequence[Decision]) -> Iterator[list[Decision]]:
     """Split decisions into batches as processing does: offsets are consecutive, and only the first
     decision may change an event.
     """
+    starting_kinds = {KIND_OF[command] for command in STARTS_BATCH}
     batch: list[Decision] = []
     for decision in decisions:
         if batch and (
-            decision.kind == KIND_OF[ChangeEvent]
+            decision.kind in starting_kinds
             or decision.offset != batch[-1].offset + 1
             or len(batch) == limits.READ_BATCH_MAX
         ):

@@ -20,7 +20,15 @@ from typing import Final
 from zoneinfo import ZoneInfoNotFoundError
 
 from veltrix.domain import limits
-from veltrix.domain.commands import KIND_OF, AdoptRules, ChangeEvent, ContinuePromotions, Envelope
+from veltrix.domain.commands import (
+    KIND_OF,
+    AdoptRules,
+    CancelDay,
+    ChangeEvent,
+    ContinuePromotions,
+    Envelope,
+    MoveDay,
+)
 from veltrix.domain.decider import (
     RULES,
     Judgement,
@@ -43,6 +51,12 @@ from veltrix.ports.log import LogRecord
 
 WITHOUT_TEXTS: Final = "stored without its long texts: "
 """The prefix of the quarantine reason for a record whose texts the ledger rejects."""
+
+STARTS_BATCH: Final = (ChangeEvent, MoveDay, CancelDay)
+"""The commands that change an event's settings, and must therefore be the first record of their batch.
+
+The settings determine all capacities, and the ledger's oversell check assumes one capacity per batch.
+"""
 
 _CONTINUE: Final = KIND_OF[ContinuePromotions]
 _ENVIRONMENT_ERRORS: Final = (MemoryError, OSError, ZoneInfoNotFoundError)
@@ -85,17 +99,14 @@ class Outcome:
 
 
 def read_entries(records: Sequence[LogRecord]) -> list[Entry]:
-    """Decode records up to the next `ChangeEvent` command, which must be the first record of its batch.
-
-    That command may change a capacity, and the ledger's oversell check assumes one capacity per batch.
-    """
+    """Decode records up to the next command that must start a batch."""
     entries: list[Entry] = []
     for record in records:
         try:
             decoded: Envelope | WireError = decode_command(record.value)
         except WireError as error:
             decoded = error
-        if entries and isinstance(decoded, Envelope) and isinstance(decoded.body, ChangeEvent):
+        if entries and isinstance(decoded, Envelope) and isinstance(decoded.body, STARTS_BATCH):
             break
         entries.append(Entry(record, decoded))
     return entries
@@ -126,7 +137,7 @@ def needs_of(
             # Iterate over the few needed ids, because the loaded registrations include the whole waitlist.
             loaded_registrations = event.registrations
             needs.registrations = {key for key in needs.registrations if key not in loaded_registrations}
-            # Only the first command of a batch can change an event's settings (see `read_entries`).
+            # Only the first command of a batch can change an event's settings (see `STARTS_BATCH`).
             if event_id != first_event_id and not event.event.spec.has_per_person_limit:
                 events_without_person_limit.add(event_id)
     needs.events = {key for key in needs.events if key not in state.events}

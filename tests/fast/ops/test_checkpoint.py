@@ -64,6 +64,24 @@ async def test_recorded_logs_pass_after_their_loss(rules_version, request):
         assert (report.before_checkpoint, report.commands) == (len(recorded.steps), 0)
 
 
+@pytest.mark.parametrize("is_log_lost", [False, True])
+async def test_audit_passes_after_capacities_changed(is_log_lost, full):
+    """The audit uses large batches, although each command was committed alone.
+
+    Cancelling a day lowers the capacity of its slots. With `--full`, every recorded log is audited.
+    """
+    logs = [
+        log
+        for log in read_recording(path_of(recorded_versions()[-1])).logs
+        if full or any(step.result.decision["kind"] == "cancel_day" for step in log.steps)
+    ]
+    assert logs
+    for log in logs:
+        lengths = [len(log.steps), 0] if is_log_lost else [len(log.steps)]
+        report = await audit(*await replay_across_logs(log, lengths), ignore_progress)
+        assert report.passed, (log.source, report)
+
+
 @pytest.fixture(scope="module")
 def recorded():
     """Return a recorded log of rules version 3 with at least 60 commands."""
