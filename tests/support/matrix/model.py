@@ -91,7 +91,11 @@ class Model:
             first_ticket_value = self._total(tickets[:1], len(items))
         terms = self._cell.before if Rule.KEEPS_TERMS in self._differences else self._sale
         refund_percent = terms.event["refund_steps"][0]["percent"]
-        return Outcome(tuple(tickets), total, ceil(Fraction(first_ticket_value * refund_percent, 100)))
+        # The refunds for the ticket and for each of its extras are rounded separately, in the buyer's favour.
+        extras = self._extra_prices(tickets[0])
+        values = [first_ticket_value - sum(extras), *extras]
+        refund = sum(ceil(Fraction(value * refund_percent, 100)) for value in values)
+        return Outcome(tuple(tickets), total, refund)
 
     def _requested_items(self) -> list[Json]:
         """Return the JSON of each ordered ticket, without the fields that the way does not support."""
@@ -240,20 +244,28 @@ class Model:
         party_size -= sum(self._is_freely_priced(ticket.item) for ticket in tickets)
         total = position = 0
         for ticket in sorted(tickets, key=lambda ticket: -ticket.price_minor):
-            code = self._sale.event["access_codes"][0] if ticket.uses_code else {}
-            code_percent = code.get("discount", {}).get("percent", 0)
-            percent = code_percent
+            percent = self._code_percent(ticket)
             if not self._is_freely_priced(ticket.item):
                 position += 1
-                percent = max(code_percent, self._quantity_percent(position, party_size))
-            extras = sum(_price(self._sale.categories[extra["category"]]) for extra in extras_of(ticket.item))
+                percent = max(percent, self._quantity_percent(position, party_size))
             price = ticket.price_minor
             if self._has_explicit_price(ticket.item):
                 # The ticket gets no discount, but counts for the other tickets' discounts.
                 price = ticket.item["price_minor"]
                 percent = 0
-            total += (price * (100 - percent) + extras * (100 - code_percent)) // 100
+            total += price * (100 - percent) // 100 + sum(self._extra_prices(ticket))
         return total
+
+    def _extra_prices(self, ticket: Ticket) -> list[int]:
+        """Return the prices of a ticket's extras, which get the code's discount but no quantity discount."""
+        return [
+            _price(self._sale.categories[extra["category"]]) * (100 - self._code_percent(ticket)) // 100
+            for extra in extras_of(ticket.item)
+        ]
+
+    def _code_percent(self, ticket: Ticket) -> int:
+        code = self._sale.event["access_codes"][0] if ticket.uses_code else {}
+        return code.get("discount", {}).get("percent", 0)
 
     def _quantity_percent(self, position: int, party_size: int) -> int:
         for discount in self._sale.event.get("quantity_discounts", ()):
