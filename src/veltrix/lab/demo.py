@@ -294,8 +294,8 @@ def _log_tail(run_directory: Path) -> str:
 def _interruptible() -> Iterator[None]:
     """Turn Ctrl-C and SIGTERM into `KeyboardInterrupt`, so that the platform is stopped too.
 
-    Python discards exceptions raised inside some of its callbacks, such as during an import. In that case the
-    interrupt is raised again at the end of the block.
+    The interrupt is raised again at the end of the block, because it can get lost: Python discards exceptions
+    inside some callbacks, and an event loop that is interrupted while it starts raises an error of its own.
     """
     interrupted = False
 
@@ -310,11 +310,11 @@ def _interruptible() -> Iterator[None]:
     old_handlers = {number: signal.signal(number, interrupt) for number in signums}
     try:
         yield
-        if interrupted:
-            raise KeyboardInterrupt
     finally:
         for number, handler in old_handlers.items():
             signal.signal(number, handler)
+        if interrupted:
+            raise KeyboardInterrupt
 
 
 def _wait_until_interrupted(platform: LocalPlatform) -> None:

@@ -94,3 +94,14 @@ def test_interrupt_inside_a_destructor_is_not_lost(signal_number):
             SignalOnDelete()
     finally:
         signal.signal(signal_number, previous_handler)
+
+
+def test_interrupt_is_reported_even_if_it_makes_a_cleanup_fail():
+    def run_loop_that_cannot_close():
+        try:
+            signal.raise_signal(signal.SIGTERM)
+        finally:
+            raise RuntimeError("Cannot close a running event loop")
+
+    with pytest.raises(KeyboardInterrupt), demo._interruptible():
+        run_loop_that_cannot_close()
