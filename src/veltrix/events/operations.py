@@ -93,6 +93,15 @@ from veltrix.web.requests import (
 )
 from veltrix.web.signatures import Query
 
+EVENT_CHANGE_ERRORS: Final = (
+    "unknown_event",
+    Refusal.EVENT_CANCELLED,
+    Refusal.EVENT_ENDED,
+    Refusal.INVALID_CHANGE,
+    "upgrade_in_progress",
+)
+"""The problems of an operation that patches an event."""
+
 _CREATE_ROUTE: Final = "POST /v1/events"
 _SORT_ORDERS: Final = ("id", "start", "-start")
 _STATUS: Final = QueryParam(
@@ -381,13 +390,7 @@ class EventOperations:
             BodySchema(dict[str, Any], "application/json", "The changes", EventIn, _EXAMPLE_PATCH),
         ),
         returns="The event after the change",
-        problems=(
-            "unknown_event",
-            Refusal.EVENT_CANCELLED,
-            Refusal.EVENT_ENDED,
-            Refusal.INVALID_CHANGE,
-            "upgrade_in_progress",
-        ),
+        problems=EVENT_CHANGE_ERRORS,
     )
     async def change(
         self, request: HttpRequest, body: dict[str, Any], cached_event: CachedEvent

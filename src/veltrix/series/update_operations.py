@@ -14,6 +14,7 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id
+from veltrix.events.operations import EVENT_CHANGE_ERRORS
 from veltrix.jobs.runner import JobRunner
 from veltrix.organizers.bulk.job_operations import JobOut, job_created
 from veltrix.ports.access import ApiKey, Scope
@@ -143,7 +144,7 @@ class SeriesUpdateOperations:
         filters_by_event=True,
         example={"event": "evt_" + "0" * 32},
         returns="The background job",
-        problems=("unknown_series",),
+        problems=("unknown_series", *EVENT_CHANGE_ERRORS),
     )
     async def change(
         self, request: HttpRequest, key: ApiKey, series_id: str, body: LaterDatesIn

@@ -290,3 +290,15 @@ async def test_later_dates_are_selected_by_actual_start_after_a_postponement():
             "cancelled"
         ]
         assert (await platform.organizer.get(f"/v1/events/{first}")).json()["seats_per_registration"] == 2
+
+
+async def test_patch_of_a_cancelled_date_gets_a_documented_refusal():
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        event = (await fetch_dates(platform, series))[0]["event"]
+        await platform.organizer.post(f"/v1/events/{event}/cancel", json={})
+        body = {"event": event, "patch": {"venue": "Quay 12"}}
+        response = await platform.organizer.post(f"/v1/series/{series}/changes", json=body)
+        assert (response.status_code, response.json()["refusal"]) == (409, "event_cancelled")
+        paths = (await platform.public.get("/openapi.json")).json()["paths"]
+        assert "409" in paths["/v1/series/{series}/changes"]["post"]["responses"]
