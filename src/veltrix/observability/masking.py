@@ -29,7 +29,10 @@ ALLOWED_KEYS: Final = frozenset(
 )
 
 # A full-width @ counts as @ (addresses.py).
-_EMAIL = re.compile(r"[^\s@\uff20<>\"'(),:;]{1,64}[@\uff20][^\s@\uff20<>\"'(),:;]{1,255}")
+_ADDRESS_CHARACTER: Final = r"[^\s@\uff20<>\"'(),:;]"
+# An apostrophe after a letter or before the @ belongs to the address. Any other is a quotation mark.
+_APOSTROPHE: Final = r"(?<=\w)'|'(?=[@\uff20])"
+_EMAIL = re.compile(rf"(?:{_ADDRESS_CHARACTER}|{_APOSTROPHE}){{1,64}}[@\uff20]{_ADDRESS_CHARACTER}{{1,255}}")
 # The signed tokens of domain/credentials.py: a letter, "1" and Base32. API keys begin with "vk_".
 # A trace id, which has 32 hexadecimal digits, can begin like a token and is kept.
 _CREDENTIAL = re.compile(

@@ -176,6 +176,11 @@ def test_email_address_inside_text_is_masked(address):
     assert f"{local[-3:]}@{domain[:3]}" not in masked
 
 
+@pytest.mark.parametrize("address", ["sean.o'brien@example.org", "jones'@example.org", "'@example.org"])
+def test_an_address_with_an_apostrophe_is_masked_completely(address):
+    assert mask_text(f"no mail to='{address}' yet") == "no mail to='[masked]' yet"
+
+
 def test_an_address_typed_in_full_width_is_masked():
     """Registration accepts full-width addresses, so they can appear in logs."""
     assert mask_text("no mail to ａｄａ＠ｅｘａｍｐｌｅ．ｏｒｇ yet") == "no mail to [masked] yet"
