@@ -152,8 +152,9 @@ bench-notify: $(DEV) ## mails and webhooks a second for each core (QUICK=1: only
 bench-simulate: $(DEV) ## simulated seconds for each CPU second, and where the time goes (QUICK=1: only checks that it works)
 	@$(BIN)/python -m benchmarks.simulate $(if $(QUICK),--quick)
 
-rehearse: engines ## inject faults into a cluster under load, measure recovery (REPEAT=5, HOSTS=3 as root for network cuts)
-	@$(BIN)/veltrix cluster rehearse --repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
+rehearse: $(DEV) ## inject faults into a cluster under load, measure recovery (REPEAT=5, HOSTS=3 as root for network cuts)
+	@sh scripts/engines.sh --cluster
+	@$(BIN)/veltrix cluster rehearse --rate 24 --events 4 --repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
 
 provisioning: $(DEV) ## rewrite deploy/: rules, dashboards, examples (RUNBOOKS=https://… for the runbooks' address)
 	@$(BIN)/python -m veltrix.observability.provisioning deploy $(RUNBOOKS)

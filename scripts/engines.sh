@@ -5,6 +5,7 @@
 # What PATH and /usr/lib/postgresql have is used. The rest goes below .engines/: nothing is installed on the
 # system, no root is needed, and a run that was interrupted is continued by the next one.
 #
+#   --cluster                      install only what a cluster on this machine needs
 #   --quick                        leave out what only slow tests need
 #   VELTRIX_ENGINES_SYSTEM=no      take nothing from the system, not even what it has
 #   VELTRIX_REQUIRE_ENGINES=1      an engine that cannot be had is an error (otherwise its tests are skipped)
@@ -379,18 +380,20 @@ ensure postgres find_postgres;       told postgres "$([ -z "$where" ] || version
 ensure patroni find_patroni;         told patroni "$([ -z "$where" ] || version_of "$where" --version)"
 ensure etcd find_etcd;               told etcd "$([ -z "$where" ] || version_of "$where" --version)"
 ensure prometheus find_prometheus;   told prometheus "$([ -z "$where" ] || version_of "$where" --version)"
-ensure pgbouncer find_tool pgbouncer; told pgbouncer "$([ -z "$where" ] || version_of "$where" --version)"
-ensure amtool find_tool amtool;      told amtool "$([ -z "$where" ] || version_of "$where" --version)"
-ensure pgbackrest find_tool pgbackrest; told pgbackrest "$([ -z "$where" ] || version_of "$where" version)"
 ensure haproxy find_tool haproxy;    told haproxy "$([ -z "$where" ] || version_of "$where" -v)"
-ensure ntfy find_conda ntfy "$NTFY" ntfy; told ntfy "$NTFY"
-ensure litestream find_litestream;   told litestream "${LITESTREAM#v}"
-ensure old_litestream find_old_litestream; told litestream "$OLD_LITESTREAM"
-ensure seaweedfs find_conda seaweedfs "$SEAWEEDFS" weed; told seaweedfs "$SEAWEEDFS"
-ensure stripe_mock find_stripe_mock; told stripe-mock "${STRIPE_MOCK#v}"
-ensure mail_servers find_mail_servers; told mail-servers "Postfix, Dovecot"
-if [ "${1:-}" != --quick ]; then
-    ensure pebble find_pebble;       told pebble "${PEBBLE#v}"
+if [ "${1:-}" != --cluster ]; then
+    ensure pgbouncer find_tool pgbouncer; told pgbouncer "$([ -z "$where" ] || version_of "$where" --version)"
+    ensure amtool find_tool amtool;      told amtool "$([ -z "$where" ] || version_of "$where" --version)"
+    ensure pgbackrest find_tool pgbackrest; told pgbackrest "$([ -z "$where" ] || version_of "$where" version)"
+    ensure ntfy find_conda ntfy "$NTFY" ntfy; told ntfy "$NTFY"
+    ensure litestream find_litestream;   told litestream "${LITESTREAM#v}"
+    ensure old_litestream find_old_litestream; told litestream "$OLD_LITESTREAM"
+    ensure seaweedfs find_conda seaweedfs "$SEAWEEDFS" weed; told seaweedfs "$SEAWEEDFS"
+    ensure stripe_mock find_stripe_mock; told stripe-mock "${STRIPE_MOCK#v}"
+    ensure mail_servers find_mail_servers; told mail-servers "Postfix, Dovecot"
+    if [ "${1:-}" != --quick ]; then
+        ensure pebble find_pebble;       told pebble "${PEBBLE#v}"
+    fi
 fi
 sh "$checkout/scripts/engines.sh" --archive || say "Kafka starts slowly here: its classes could not be archived."
 report engine version where
