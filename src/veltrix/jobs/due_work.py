@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import Final, Generic, TypeVar
+from typing import Final, Generic, NamedTuple, TypeVar
 
 from veltrix.domain import limits
 from veltrix.jobs.stalls import Stalls, WorkKind
@@ -74,19 +74,39 @@ def _should_log(failures: int) -> bool:
     return failures.bit_count() == 1
 
 
+class _Offer(NamedTuple):
+    """A stalled record that is due for other processes, while this process backs off."""
+
+    organizer: str
+    id: str
+    due_ms: int
+
+
 class Retries:
-    """Records the failures and successes of work, and says when to retry it."""
+    """Records the failures and successes of work, and says when to retry it.
+
+    If only this process cannot reach a store, another process has to take over. Jitter usually achieves that,
+    but a process whose clock is ahead claims every retry first. Stalled work is therefore regularly offered
+    to the others: it gets its original due time again, and only this process backs off.
+    """
 
     def __init__(self, stalls: Stalls, clock: Clock, entropy: Entropy) -> None:
         self.clock = clock
         self._stalls = stalls
         self._entropy = entropy
+        self._offer_ends_ms: dict[_Offer, int] = {}
+
+    async def due(self, records: RecordStore[_T], now_ms: int, limit: int) -> Sequence[Record[_T]]:
+        """Return the records that have been due longest, without those offered to other processes."""
+        offers = {offer: end_ms for offer, end_ms in self._offer_ends_ms.items() if end_ms > now_ms}
+        self._offer_ends_ms = offers
+        due = await records.due(now_ms, limit + len(offers))
+        return [record for record in due if _Offer(*_key(record), record.document.due_ms) not in offers][
+            :limit
+        ]
 
     async def record_failure(self, kind: WorkKind, work: Document, error: Exception) -> int:
-        """Record a failure, and return the time of the next attempt.
-
-        Jitter lets another process claim the record, in case only this process cannot reach a store.
-        """
+        """Record a failure, and return the record's next due time, which is in the past for an offer."""
         code = problem_code(error)
         failures = await self._stalls.record(kind, work, code)
         if _should_log(failures):
@@ -103,7 +123,13 @@ class Retries:
         longest_s = limits.RETRY_OUTAGE_MAX_S if is_outage(error) else limits.RETRY_MAX_S
         pause_s: float = min(limits.RETRY_MIN_S * 2.0 ** min(failures - 1, _DOUBLINGS_MAX), longest_s)
         jitter = 1 - self._entropy.token(1)[0] / 512  # a random byte gives a factor between 0.5 and 1
-        return self.clock.now_ms() + round(pause_s * jitter * 1000)
+        retry_ms = self.clock.now_ms() + round(pause_s * jitter * 1000)
+        if is_outage(error) and failures % limits.RETRY_OFFER_EVERY == 0:
+            stalled_since_ms = await self._stalls.since_ms(kind, work)
+            if stalled_since_ms is not None and len(self._offer_ends_ms) < limits.RETRY_OFFERS_MAX:
+                self._offer_ends_ms[_Offer(work.organizer, work.id, stalled_since_ms)] = retry_ms
+                return stalled_since_ms
+        return retry_ms
 
     async def record_success(self, work: Document) -> None:
         await self._stalls.clear(work)
@@ -254,7 +280,7 @@ class DueWork(Generic[_T]):
 
     async def _fetch_due(self, limit: int) -> Sequence[Record[_T]]:
         now_ms = self._clock.now_ms()
-        due = await self._records.due(now_ms, limit) if limit else ()
+        due = await self._retries.due(self._records, now_ms, limit) if limit else ()
         if len(due) < limit:
             self.caught_up_ms = now_ms
         return due
@@ -287,5 +313,9 @@ class DueWork(Generic[_T]):
         latest = await self._records.get(record.document.organizer, record.id) or record
         due_ms = await self._retries.record_failure(self._failure_kind_of(latest.value), unclaimed, error)
         is_unchanged = latest.document.version == record.document.version
-        if is_unchanged or 0 < latest.document.due_ms < due_ms:
+        now_ms = self._clock.now_ms()
+        # If the step has saved a due time, a retry only postpones it, but an offer also ends a lease.
+        is_offer = due_ms <= now_ms
+        is_replaceable = is_due_or_leased(latest, now_ms) if is_offer else latest.document.due_ms < due_ms
+        if is_unchanged or (latest.document.due_ms > 0 and is_replaceable):
             await self._records.change(latest, latest.value, due_ms=due_ms)

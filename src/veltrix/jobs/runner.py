@@ -437,7 +437,7 @@ class JobRunner:
         """Claim due jobs, the longest waiting first, up to this process's limit of concurrent jobs."""
         if self._closing or len(self._tasks) >= limits.JOBS_AT_ONCE:
             return
-        for record in await self.records.due(self._clock.now_ms(), _DUE_BATCH):
+        for record in await self._retries.due(self.records, self._clock.now_ms(), _DUE_BATCH):
             if len(self._tasks) >= limits.JOBS_AT_ONCE:
                 return
             if record.value.kind not in self.kinds:

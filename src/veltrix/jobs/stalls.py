@@ -194,6 +194,11 @@ class Stalls:
         if kind is WorkKind.REFUND:
             return []
         due = await self._documents.due(DOCUMENT_KINDS[kind], before_ms, limit)
+        if due and kind is WorkKind.PAYMENT:  # a record whose refund is failing counts as a refund only
+            failures = await self._failures[WorkKind.REFUND].due(before_ms, limits.STALLS_READ_MAX)
+            if refunds := {(record.document.organizer, record.id) for record in failures}:
+                due = await self._documents.due(DOCUMENT_KINDS[kind], before_ms, limit + len(refunds))
+                due = [work for work in due if (work.organizer, work.id) not in refunds][:limit]
         return [Stall(kind, work.organizer, work.id, work.event, work.due_ms, OVERDUE) for work in due]
 
     async def _stall_if_still_failing(self, kind: WorkKind, failures: Record[Failures]) -> Stall | None:
