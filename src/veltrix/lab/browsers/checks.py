@@ -72,6 +72,7 @@ def attempts_of(
                 status_code=status,
                 answer=answer,
                 detail=detail,
+                unpaid_ns=visit.seen_ns - visit.ordered_ns if visit.provider_ns and visit.seen_ns else 0,
             )
         )
     return tuple(attempts)

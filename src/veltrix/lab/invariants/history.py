@@ -115,6 +115,8 @@ class Attempt:
     """Whether another attempt followed."""
     impatient: bool = False
     """Whether the request asked the server not to wait for the decision."""
+    unpaid_ns: int = 0
+    """For an order that was paid online, the time from sending the order to seeing the result."""
 
     @property
     def latency_ns(self) -> int | None:

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from veltrix.domain import limits
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.lab.invariants.history import History, Kind
 from veltrix.lab.load.client import ClientError, HttpClient
@@ -33,8 +34,8 @@ _UNFINISHED_STATUSES: Final = ("pending", "attempting", "unknown")
 class ExpectedMails:
     """The number of mails that a person should get.
 
-    It is a range: somebody who cancelled on the waitlist may have been promoted before, and a request without
-    an answer may have had an effect.
+    It is a range: somebody who cancelled on the waitlist may have been promoted before, a buyer who paid late
+    may have got a payment request, and a request without an answer may have had an effect.
     """
 
     minimum: int
@@ -56,6 +57,7 @@ def expected_mails(history: History) -> dict[str, ExpectedMails]:
         if answer.refusal:
             continue
         minimum = maximum = 1
+        maximum += command.first.unpaid_ns / 1e6 >= limits.PAYMENT_REQUEST_DELAY_MS
         if command.first.kind is not Kind.CANCEL and answer.status == "waitlisted":
             final_status = status.get(answer.registration)
             minimum += final_status in ("confirmed", "held")

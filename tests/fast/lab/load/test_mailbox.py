@@ -6,9 +6,13 @@ ledger (the database). A notice is a queued mail, which is "accepted" once it is
 """
 
 from collections import Counter
+from types import SimpleNamespace
 
 import pytest
 
+from veltrix.lab.browsers.checks import attempts_of
+from veltrix.lab.browsers.pages import Result
+from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.invariants.history import (
     Answer,
     Attempt,
@@ -92,6 +96,30 @@ def test_one_mail_is_expected_per_status_change_and_none_per_refusal():
             minimum=2, maximum=3
         ),  # he may have been promoted before he cancelled
     }
+
+
+@pytest.mark.parametrize(
+    ("provider_ns", "took_s", "maximum"), [((2, 3), 290, 1), ((2, 3), 310, 2), ((), 310, 1)]
+)
+def test_only_a_buyer_who_pays_after_five_minutes_may_also_get_a_payment_request(
+    provider_ns, took_s, maximum
+):
+    email = "anna@example.org"
+    visit = Visit(
+        1,
+        event=None,
+        languages="en",
+        ticket_count=1,
+        preferred_ticket_type="standard",
+        is_impatient=False,
+        ordered_ns=1,
+        provider_ns=provider_ns,
+    )
+    visit.person = SimpleNamespace(name="Anna", email=email)
+    visit.result, visit.seen_ns = Result.TICKET, took_s * 10**9
+    ledger = (ExportedRegistration("reg_anna", "0.1", "confirmed", (), email=email),)
+    history = History(EVENT_RULES, attempts_of([visit], ledger), ledger)
+    assert expected_mails(history) == {email: ExpectedMails(1, maximum)}
 
 
 @pytest.mark.parametrize(
