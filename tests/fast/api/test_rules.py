@@ -224,3 +224,12 @@ async def test_the_schema_of_invoice_details_requires_what_the_server_does():
                 error["fault"] == "is missing" for error in response.json().get("errors", ())
             )
             assert jsonschema_rs.is_valid(schema, body) == is_complete, (body, response.text)
+
+
+async def test_the_schema_of_a_bulk_action_requires_a_percentage_only_for_a_partial_refund():
+    async with running_platform() as platform:
+        components = platform.service.description["components"]
+    schema = components["schemas"]["ActionBody"] | {"components": components}
+    assert not jsonschema_rs.is_valid(schema, {"action": "return_part"})
+    assert jsonschema_rs.is_valid(schema, {"action": "return_part", "percent": 50})
+    assert jsonschema_rs.is_valid(schema, {"action": "cancel"})
