@@ -28,6 +28,7 @@ from veltrix.adapters.memory import (
 )
 from veltrix.adapters.memory.notice_rows import NoticeEntry
 from veltrix.commands.settings import Settings
+from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
@@ -127,8 +128,12 @@ class _ObservedNotices(MemoryNotices):
 
     @property
     def open(self) -> bool:
-        """Whether any notice may still be attempted."""
-        return any(entry.status in OPEN for entry in self._open_entries.values())
+        """Whether any notice may still be attempted, apart from reminders for a later day."""
+        tomorrow_ms = self._clock.now_ms() + limits.DAY_MS
+        return any(
+            entry.status in OPEN and min(entry.notice.created_ms, entry.due_ms or 0) < tomorrow_ms
+            for entry in self._open_entries.values()
+        )
 
     def make_due_by(self, latest_ms: int) -> None:
         """Make all retries due by `latest_ms`, as an operator does when the mail server works again."""

@@ -21,6 +21,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import SEATED, Registration
 from veltrix.domain.rules.billing import order_awaiting_invoice
 from veltrix.invoices.bills import orders_of
+from veltrix.jobs.runner import Job
 from veltrix.journal.conversion import concerns_journal
 from veltrix.lab.invariants.online import PaymentAtProvider
 from veltrix.lab.simulator.chance import LightRandom
@@ -35,6 +36,8 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.journal import Cursor, JournalStore
 from veltrix.ports.members import Members
 from veltrix.ports.payment_provider import PaymentProvider, ProviderPaymentState, RefundState
+from veltrix.ports.queries import Queries
+from veltrix.records.store import RecordStore
 
 PAYMENT_ACCOUNT: Final = {"provider": "stripe", "secret": "rk_live_1"}
 SELLER: Final = {
@@ -72,8 +75,8 @@ WEBHOOK_COUNTS: Final = (0, 1, 1, 2)
 SETTLED_HORIZON_MS: Final = 900_000
 """Payments are settled when nothing is to be done for them within this time."""
 _DUE_PAYMENTS_MAX: Final = 100
-_WORK_KINDS: Final = ("booking", "card_visit", "job", "event_settlement")
-"""The kinds of records that workers pick up when they are due, apart from payments and invoices."""
+_WORK_KINDS: Final = ("booking", "card_visit", "event_settlement")
+"""The kinds of records that workers pick up when they are due, apart from jobs, payments and invoices."""
 
 
 class Shop:
@@ -85,6 +88,7 @@ class Shop:
     def __init__(self, cluster: Cluster) -> None:
         self.provider = SimulatedProvider()
         self.stored_documents = MemoryDocuments()
+        self._jobs = RecordStore(self.stored_documents, cluster.signer, cluster.chance, "job", Job)
         loop, network = cluster.loop, cluster.network
         servers = self.servers = {
             name: Server(name, loop.start_process(name)) for name in ("documents", "provider")
@@ -100,6 +104,17 @@ class Shop:
         """Return whether the journal has caught up with the given facts (recorded changes) of a partition."""
         last_seq = next((fact.seq for fact in reversed(facts) if concerns_journal(fact.fact)), 0)
         return (await self.stored_journal.cursors()).get(partition, Cursor()).seq >= last_seq
+
+    async def has_due_jobs(self, now_ms: int, ledger: Queries) -> bool:
+        """Return whether a job is due soon. All commands in the log must be decided.
+
+        The job of an address correction that never reached the log only polls for a day, and does not count.
+        """
+        for record in await self._jobs.due(now_ms + SETTLED_HORIZON_MS, sys.maxsize):
+            job = record.value
+            if job.kind != "address" or await ledger.decision(job.order["command"]) is not None:
+                return True
+        return False
 
     async def is_settled(self, now_ms: int, registrations: Collection[Registration]) -> bool:
         """Return whether no background work on payments or other records is due soon.
@@ -125,7 +140,7 @@ class Shop:
         """Make the next day's background checks due now, and return whether there are any.
 
         The checks catch up on missed changes of bookings, and settle events that were cancelled before an
-        upgrade.
+        upgrade. Polls find failed refunds whose webhook was lost; jitter delays them by up to another day.
         """
         documents = self.stored_documents
         until_ms = now_ms + limits.DAY_MS
@@ -134,6 +149,9 @@ class Shop:
             for kind in ("booking", "event_settlement")
             for document in await documents.due(kind, until_ms, sys.maxsize)
         ]
+        failed_ids = {payment.payment for payment in self.payments() if payment.refund_failed}
+        payments = await documents.due("online_payment", until_ms + limits.DAY_MS, sys.maxsize)
+        due += [payment for payment in payments if payment.id in failed_ids]
         for document in due:
             await documents.change(replace(document, due_ms=now_ms))
         return bool(due)

@@ -176,6 +176,19 @@ def test_make_due_by_shortens_only_long_notice_backoffs():
     assert run_on_cluster(cluster, main) == [5_000, 600_000]
 
 
+@pytest.mark.parametrize(("due_hours", "is_awaited"), [(1, True), (48, False)])
+def test_a_run_does_not_wait_for_a_reminder_of_a_later_day(due_hours, is_awaited):
+    cluster = empty_cluster()
+    notices: Any = cluster.engines.notices
+
+    async def main() -> bool:
+        due_ms = cluster.clock.now_ms() + due_hours * 3_600_000
+        await enqueue_notices(notices, replace(notice(1, "anna"), created_ms=due_ms))
+        return notices.open
+
+    assert run_on_cluster(cluster, main) is is_awaited
+
+
 SWEEPS = (
     # share of fault kinds, seconds between faults, share of organizers, seeds that reach rare cases
     (1.0, 0.4, 0.1, (37, 6, 15, 38, 26, 34, 40, 100)),
