@@ -68,7 +68,7 @@ async def buy_ticket(browsers, fake_stripe, event, number):
     page = await browsers.request(
         "POST", f"/r/{link}/pay?lang=en", b"key=" + key_of(number).encode(), FORM_HEADERS
     )
-    shown_s = time.monotonic()
+    waited_s = 0  # as the pages demand, without the wait for one of the test's shared connections
     while True:
         assert page.status == 200, page.body
         refresh_s, next_url = REFRESH.search(page.body.decode()).groups()
@@ -76,10 +76,10 @@ async def buy_ticket(browsers, fake_stripe, event, number):
             break
         if estimate := WAIT_ESTIMATE.search(page.body.decode()):
             estimate_s = estimate_s or int(estimate[1]) * (60 if estimate[2] == "minute" else 1)
+        waited_s += int(refresh_s)
         await asyncio.sleep(int(refresh_s))
         page = await browsers.request("GET", next_url)
     took_s = time.monotonic() - began_s
-    waited_s = time.monotonic() - shown_s
     assert estimate_s or waited_s < UNANNOUNCED_WAIT_MAX_S, (
         f"somebody waited {waited_s:.0f} s and was not told how long"
     )
