@@ -18,7 +18,7 @@ from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.adapters.memory.members import MemoryMembers
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.orders.registration import SEATED, Registration
+from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import order_awaiting_invoice
 from veltrix.invoices.bills import orders_of
 from veltrix.jobs.runner import Job
@@ -170,14 +170,23 @@ class Shop:
         ]
 
 
+def _is_unpaid(registration: Registration) -> bool:
+    if registration.payment is UNSET:
+        return False
+    if registration.status is RegistrationStatus.EXPIRED:
+        return registration.payment.paid_minor == 0
+    return registration.status in SEATED and registration.payment.paid_minor < registration.total_minor()
+
+
 def _waiting_for_payment(registrations: Collection[Registration]) -> set[str]:
-    """Return the ids of the invoice checks for orders that requested an invoice and are still unpaid."""
+    """Return the ids of the invoice checks for orders that requested an invoice and are unpaid.
+
+    The check of an expired order ends only at its next attempt, which can be an hour away.
+    """
     unpaid = {
         order
         for registration in registrations
-        if registration.status in SEATED
-        and registration.payment is not UNSET
-        and registration.payment.paid_minor < registration.total_minor()
+        if _is_unpaid(registration)
         for order in orders_of(registration)  # a transferred ticket is on its buyer's invoice
     }
     requested = ((registration.id, order_awaiting_invoice(registration)) for registration in registrations)

@@ -5,6 +5,7 @@ An invoice check is a stored background task that looks whether an order needs a
 created in an in-memory partition, which applies the business rules without any services.
 """
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -13,11 +14,12 @@ from tests.support.domain.partition import NOW_MS, dummy_payload, partition_with
 from tests.support.domain.refunds import paid_conference, record_online_payment
 from veltrix.adapters.memory import MemoryDocuments
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.orders.registration import InvoiceWish
+from veltrix.domain.orders.registration import InvoiceWish, RegistrationStatus
 from veltrix.lab.simulator.shop import Shop
 from veltrix.ports.documents import Document
 
 
+@pytest.mark.parametrize("has_expired", [False, True])
 @pytest.mark.parametrize(
     ("invoice_requested", "is_paid", "due_s", "is_settled"),
     [
@@ -28,7 +30,7 @@ from veltrix.ports.documents import Document
     ],
 )
 async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
-    invoice_requested, is_paid, due_s, is_settled
+    invoice_requested, is_paid, due_s, is_settled, has_expired
 ):
     """The check of an unpaid order with an invoice request repeats for as long as the order is reserved.
 
@@ -45,6 +47,8 @@ async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
     order = partition.registration(partition.registered(paid_conference(partition), **invoice_request))
     if is_paid:
         order = record_online_payment(partition, order, order.total_minor())
+    if has_expired:  # the check ends only at its next attempt, up to an hour later
+        order = replace(order, status=RegistrationStatus.EXPIRED)
     documents = MemoryDocuments()
     check_id = f"{order.id}/{order_of(order)}"
     await documents.add(
