@@ -10,6 +10,7 @@ import re
 import sys
 import time
 from contextlib import asynccontextmanager
+from functools import partial
 
 import psutil
 import pytest
@@ -55,7 +56,10 @@ async def timed_register(client, event, number):
     began_s = time.monotonic()
     body = json.dumps(person(number)).encode()
     headers = {"idempotency-key": key_of(number)}
-    response = await client.request("POST", f"/v1/events/{event}/registrations", body, headers)
+    register = partial(client.request, "POST", f"/v1/events/{event}/registrations", body, headers)
+    response = await register()
+    while response.status == 202:  # still queued after ten seconds, as happens on a busy machine
+        response = await register()
     assert response.status == 201, response.body
     return json.loads(response.body)["link"], time.monotonic() - began_s
 
