@@ -139,7 +139,7 @@ def parse_account(
     checks = (
         ("/host", AccountFault.UNKNOWN_HOST.value, host),
         ("/imap/host", "mail_imap_server", not imap or imap.host),
-        ("/username", "missing", username or not (microsoft_app or imap)),
+        ("/username", "missing", username or body.username is UNSET or not (microsoft_app or imap)),
         ("/username", "mail_invisible", username.isprintable()),
         ("/password", "mail_password_again" if stored else "missing", password or not username),
         ("/password", "mail_invisible", password.isprintable()),

@@ -20,7 +20,7 @@ from veltrix.ports.access import Scope
 from veltrix.schemas.registration_responses import RegistrationOut, Undecided
 from veltrix.server.api_core import REPLACEMENTS
 from veltrix.server.openapi_examples import ExampleBuilder, file_example, stream_example
-from veltrix.server.openapi_schemas import merge_patch_schema, schemas_of
+from veltrix.server.openapi_schemas import OPERATION_CONDITIONS, merge_patch_schema, schemas_of
 from veltrix.server.openapi_tags import TAG_DESCRIPTIONS, tags_of
 from veltrix.web.authorization import AUDIENCE_DESCRIPTIONS, Audience
 from veltrix.web.operations import BodySchema, Operation
@@ -305,11 +305,13 @@ class OpenApiBuilder:
         if operation.body:
             entry["requestBody"] = {
                 "required": operation.body_required,
-                "content": {body.media_type: self._request_content(body) for body in operation.body},
+                "content": {
+                    body.media_type: self._request_content(operation, body) for body in operation.body
+                },
             }
         return entry
 
-    def _request_content(self, body: BodySchema) -> dict[str, Any]:
+    def _request_content(self, operation: Operation, body: BodySchema) -> dict[str, Any]:
         if body.type is None:
             return (
                 {"schema": _BINARY_SCHEMA}
@@ -319,7 +321,7 @@ class OpenApiBuilder:
         if body.patch_of is not None:
             schema = merge_patch_schema(body.patch_of.__name__, self._components)
         else:
-            schema = self._schemas[repr(body.type)]
+            schema = self._schemas[repr(body.type)] | OPERATION_CONDITIONS.get(operation.name, {})
         return {"schema": schema, "example": body.example}
 
     @staticmethod

@@ -95,6 +95,10 @@ _CONDITIONS: Final[dict[str, Schema]] = {
     },
 }
 """Fields that are required only in some cases, which types cannot express."""
+OPERATION_CONDITIONS: Final[dict[str, Schema]] = {
+    "recordDatesPayment": {"if": _requires("mistaken", const=True), "then": _requires("payment")},
+}
+"""Fields that one operation requires, although other operations with the same type of body do not."""
 
 _TICKET_STATUSES: Final = ("active", "held", "waiting", "cancelled")
 FIELD_ENUMS: Final[dict[tuple[str, str], Iterable[str]]] = {

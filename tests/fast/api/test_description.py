@@ -251,6 +251,20 @@ def test_every_operation_conforms_to_openapi_description(api, operation, scenari
         run_scenario(scenarios[operation], partial(FuzzingWalk, operation=operation, cases=cases))
 
 
+@pytest.mark.parametrize(
+    ("operation", "body"),
+    [
+        ("saveMailAccount", {"sender": "", "imap": {"host": "imap.example.org"}}),
+        ("recordDatesPayment", {"amount_minor": -100, "mistaken": True}),
+    ],
+)
+def test_server_and_description_agree_on_conditionally_required_fields(api, operation, body, scenarios):
+    case = generate(api, operation, 1, edges=False)[0]
+    case.body = body
+    with pytest.raises(ScenarioFinished):
+        run_scenario(scenarios[operation], partial(FuzzingWalk, operation=operation, cases=[case]))
+
+
 @pytest.mark.parametrize("operation", PUBLIC_OPERATIONS)
 def test_public_operations_conform_over_http_without_api_key(api, operation, server, full):
     for case in generate(
