@@ -110,7 +110,7 @@ test-system: $(DEV) ## the tests that need a browser, an engine or another proce
 	@$(MAKE) --no-print-directory tools SOME=--quick
 	$(PYTEST) tests/system $(ALONGSIDE) --durations=10 -m "not slow"
 
-test-full: tools ## all tests, slow ones too, with every planted bug and fault and more examples (75 to 110 minutes)
+test-full: tools ## all tests, slow ones too, with every planted bug and fault and more examples (about two hours)
 	$(PYTEST) tests $(ALONGSIDE) --durations=10 --full
 
 test-rules: $(DEV) ## only the project rules

@@ -48,6 +48,8 @@ pytest_plugins = [
 ]
 
 TESTS = Path(__file__).parent
+FULL_SEARCH_TIMEOUT_S = 2400
+"""With `--full`, the timeout of each test that uses the fixture `full`. Its usual timeout suits a sample."""
 
 recorded_properties: list[str] = []
 """Values that tests recorded with `record_property`, printed at the end of the output."""
@@ -111,6 +113,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items[:] = [item for item in items if item not in deselected]
     longest_timeout_s: dict[Path, float] = defaultdict(float)
     for item in items:
+        if config.getoption("--full") and "full" in item.fixturenames and PROFILE != "thorough":
+            item.add_marker(pytest.mark.timeout(FULL_SEARCH_TIMEOUT_S), append=False)
         for marker in item.iter_markers("timeout"):
             longest_timeout_s[item.path] = max(longest_timeout_s[item.path], marker.args[0])
     items.sort(key=lambda item: -longest_timeout_s[item.path])

@@ -9,14 +9,10 @@ import asyncio
 import random
 from pathlib import Path
 
-import pytest
-
 from tests.support.moving.killed import KILLED, CommandResult, veltrix
 from tests.support.moving.prepared import Cluster
 from tests.support.released.stored import RELEASES
 from veltrix.app.data_directory import DataDirectory
-
-pytestmark = pytest.mark.timeout(2400)  # with --full, the move is killed before each of its changes
 
 
 async def _usable(cluster: Cluster) -> bool:
