@@ -8,6 +8,7 @@ calls) up to the operation under test, where `FuzzingWalk` sends the generated r
 from __future__ import annotations
 
 import itertools
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -101,6 +102,12 @@ def server():
 def api():
     """The Schemathesis schema, loaded once because each copy retains 25 MB."""
     return schemathesis.openapi.from_dict(DESCRIPTION)
+
+
+@pytest.fixture(autouse=True)
+def unlimited_urls(monkeypatch):
+    """Let every generated URL reach the server. By default, httpx refuses to send more than 64 KiB."""
+    monkeypatch.setattr("httpx._urlparse.MAX_URL_LENGTH", sys.maxsize)
 
 
 def use_existing_ids(case, server: Server) -> None:
@@ -263,6 +270,13 @@ def test_server_and_description_agree_on_conditionally_required_fields(api, oper
     case.body = body
     with pytest.raises(ScenarioFinished):
         run_scenario(scenarios[operation], partial(FuzzingWalk, operation=operation, cases=[case]))
+
+
+def test_very_long_query_gets_a_documented_response(api, scenarios):
+    case = generate(api, "pollChanges", 1, edges=False)[0]
+    case.query = {"since": "ü" * 20_000}
+    with pytest.raises(ScenarioFinished):
+        run_scenario(scenarios["pollChanges"], partial(FuzzingWalk, operation="pollChanges", cases=[case]))
 
 
 @pytest.mark.parametrize("operation", PUBLIC_OPERATIONS)
