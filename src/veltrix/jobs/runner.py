@@ -546,11 +546,11 @@ class JobRunner:
         job = deepcopy(record.value)
         job.ahead, job.total = context.job.done - job.done, context.job.total
         renewed = await self.records.change(record, job, due_ms=self._lease_end_ms())
-        if renewed is None:
-            context.stopping = True
-            return await self._reload_if_claimed(record)
-        self._claimed[job.claim] = renewed
-        return renewed
+        current = renewed or await self._reload_if_claimed(record)
+        context.stopping = current is None or (renewed is None and current.value.stopping)
+        if current is not None:
+            self._claimed[job.claim] = current
+        return current
 
     async def _schedule_retry(self, record: Record[Job], error: Exception) -> None:
         job = deepcopy(record.value)
@@ -578,14 +578,20 @@ class JobRunner:
             current = await self._reload_if_claimed(record)
             if current is None:
                 return None
-            record, job.stopping = current, True
-            status = status if status in FINAL_JOB_STATUSES else JobStatus.STOPPED
+            record, job.stopping = current, current.value.stopping
+            if job.stopping and status not in FINAL_JOB_STATUSES:
+                status = JobStatus.STOPPED
 
     async def _reload_if_claimed(self, record: Record[Job]) -> Record[Job] | None:
-        """Reload the job; None if another process has claimed it. Otherwise only a stop request can have
-        changed a claimed job."""
+        """Reload the job after a write conflict; None if the job no longer runs under this claim.
+
+        A job that still does was changed by a stop request, or by a write of this process whose answer was
+        lost. Only the stored `stopping` distinguishes the two.
+        """
         current = await self.records.get(record.document.organizer, record.id)
-        return None if current is None or current.value.claim != record.value.claim else current
+        if current is None or current.value.status is not JobStatus.RUNNING:
+            return None
+        return current if current.value.claim == record.value.claim else None
 
     async def _save_inactive(self, record: Record[Job], job: Job, status: JobStatus) -> Record[Job] | None:
         """Save a job that has ended or waits in preview: it is no longer due, and expires."""

@@ -8,6 +8,7 @@ tests need no command processor (`deciding=False`).
 from __future__ import annotations
 
 import asyncio
+import itertools
 
 import msgspec
 import pytest
@@ -297,3 +298,34 @@ async def test_job_that_keeps_crashing_is_marked_failing_and_retried_after_backo
         jobs.register(job_kind_with_step(step))
         await asyncio.sleep(10)
         assert steps == ["internal"]
+
+
+@pytest.mark.parametrize("is_repeated", [False, True], ids=["error", "conflict"])
+@pytest.mark.parametrize("write_number", range(1, 8))  # the claim, then a renewal and a save for each step
+@in_simulated_time
+async def test_a_job_finishes_whichever_write_loses_its_answer(write_number, is_repeated):
+    """The write is committed, but the runner sees an error, or a conflict because the write was repeated."""
+
+    async def step(context):
+        await asyncio.sleep(1.5 * limits.JOB_RENEW_S)
+        context.count("seen")
+        return None if context.job.done == 3 else 0
+
+    async with simulated_platform() as platform:
+        jobs = platform.service.jobs
+        change, writes = jobs.records.change, itertools.count(1)
+
+        async def lose_one_answer(*arguments, **fields):
+            changed = await change(*arguments, **fields)
+            if next(writes) != write_number:
+                return changed
+            if is_repeated:
+                return await change(*arguments, **fields)
+            raise Unavailable("the answer was lost")
+
+        jobs.records.change = lose_one_answer
+        jobs.register(kind := job_kind_with_step(step))
+        record = await jobs.start(API_KEY, kind, Params(), total=3)
+        job = (await jobs.wait_for(record, wait_s=300)).value
+    assert next(writes) > write_number
+    assert (job.status, job.done, job.stopping) == (JobStatus.DONE, 3, False)
