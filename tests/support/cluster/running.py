@@ -169,8 +169,9 @@ class Cluster:
         return started
 
     async def close(self) -> None:
-        """Kill all remaining processes."""
+        """Kill all remaining processes, and print the end of each log for the report of a failed test."""
         for process in self.processes:
+            print(f"Log of {process.kind}:", *process.tail, sep="\n")  # noqa: T201 - for pytest's report
             if process.process is not None and process.process.returncode is None:
                 await process.end(signal.SIGKILL)
 
