@@ -307,6 +307,18 @@ async def test_a_waiting_payer_does_not_wait_for_the_lease_of_a_dead_worker(monk
         assert 'id="provider"' in (await platform.public.get(f"/r/{link}/pay")).text
 
 
+async def test_a_payer_keeps_waiting_while_the_start_of_the_payment_is_undecided():
+    async with online_shop() as (platform, _, event):
+        _, link = await create_held_order(platform, event)
+        await platform.stop_processing()
+        assert 'id="waiting"' in (await platform.public.get(f"/r/{link}/checkout")).text
+        reloaded = await platform.public.get(f"/r/{link}/pay")
+        assert 'id="waiting"' in reloaded.text, reloaded.headers.get("location")
+        await platform.start_processing()
+        await asyncio.sleep(10)
+        assert 'id="provider"' in (await platform.public.get(f"/r/{link}/pay")).text
+
+
 def test_meta_refresh_url_gets_the_public_path_prefix():
     page = HttpResponse(
         status=200, body=b'<meta content="12;url=/r/x/pay"> 1;url=/', content_type=b"text/html"

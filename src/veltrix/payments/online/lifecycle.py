@@ -93,7 +93,6 @@ _TAKEOVER_ROUNDS: Final = 8
 """The most steps that `take_over` runs after a restore to match a payment's refunds with the provider's."""
 _OPEN_COMMAND_TIMEOUT_MS: Final = 60_000
 """How long a new payment waits for its `OpenPayment` command to be accepted, before it is discarded."""
-_DAY_MS: Final = limits.DAY_MS
 
 Submit = Callable[[OpenPayment], Awaitable[object]]
 """Sends the command that begins a payment. Raises `Problem` if it is refused."""
@@ -278,8 +277,9 @@ class OnlinePayments:
     async def find_payable_checkout(
         self, organizer: str, registration: Registration
     ) -> Record[PaymentRecord] | None:
-        """Return the open checkout if the registration's holder may still pay it."""
+        """Return the checkout that is open or being opened, if the registration's holder may still pay it."""
         record = await self.find_open_checkout(organizer, registration)
+        record = record or await self.records.get(organizer, payment_id(registration))  # not decided yet
         return None if record is None or await self.is_outdated(record) else record
 
     def wait_s(self, record: Record[PaymentRecord]) -> float:
@@ -307,7 +307,7 @@ class OnlinePayments:
         if record.value.in_test_mode and (account is None or account.provider != TEST_MODE_PROVIDER):
             return await self.test_cleanup.delete(record)
         if account is None or not registrations:
-            return await self._store(record, record.value, now_ms + _DAY_MS)
+            return await self._store(record, record.value, now_ms + limits.DAY_MS)
         live_rate = None if account.test else self._rates.get(account.provider)
         self._throttle(organizer).limit = live_rate or RateLimit()
         account = account.resolve(record.value.account_id)
@@ -335,7 +335,7 @@ class OnlinePayments:
             if record.value.is_awaited(now_ms):
                 raise
             _log.warning("payment_not_read", payment=record.id, error=str(error))
-            return await self._store(record, record.value, now_ms + _DAY_MS)
+            return await self._store(record, record.value, now_ms + limits.DAY_MS)
 
     async def _process_paid(
         self, record: Record[PaymentRecord], registrations: list[Registration], account: StoredProviderAccount
@@ -463,7 +463,7 @@ class OnlinePayments:
     async def lacks_webhook(self, account: StoredProviderAccount, record: Record[PaymentRecord]) -> bool:
         """Whether a recent checkout was paid at the provider, and no webhook about it was accepted."""
         payment = record.value
-        is_old = self._ports.clock.now_ms() > payment.closes_ms + _DAY_MS
+        is_old = self._ports.clock.now_ms() > payment.closes_ms + limits.DAY_MS
         if payment.had_webhook or is_old or not payment.provider_id:
             return False
         if account.resolve(payment.account_id).id != account.id:
@@ -659,7 +659,7 @@ class OnlinePayments:
     ) -> Record[PaymentRecord]:
         """Poll a paid payment for its fee, refunds and disputes, which may all come later."""
         now_ms, payment = self._ports.clock.now_ms(), deepcopy(record.value)
-        if now_ms < payment.looked_ms + _DAY_MS:
+        if now_ms < payment.looked_ms + limits.DAY_MS:
             return record
         await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         try:
@@ -773,7 +773,7 @@ class OnlinePayments:
         if not (payment.is_abandoned or await self.purchases.record_closed(record)):
             return await self._store(record, payment, now_ms + _RETRY_DELAY_MS)
         payment.stage, payment.url = Stage.CLOSED, ""
-        expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * _DAY_MS
+        expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * limits.DAY_MS
         changed = await self.records.change(record, payment, due_ms=0, expires_ms=expires_ms)
         return changed or await self._latest(record)
 
