@@ -54,14 +54,14 @@ for _ in range(5):  # the first may be lost while addresses are looked up
 """
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def _require_network_namespaces():
     if reason := unavailable_reason():
         unavailable(f"test hosts: {reason}")
 
 
 @pytest.fixture(scope="module")
-def network() -> Iterator[Network]:
+def network(_require_network_namespaces) -> Iterator[Network]:
     """Two test hosts."""
     hosts = Network(make_plan(Profile.HA, hosts=2, subnet=free_subnet()))
     hosts.up()
@@ -84,7 +84,6 @@ def can_reach(network: Network, source: str, target: str) -> bool:
     return output == "hello\n"
 
 
-@needs_hosts
 @pytest.mark.parametrize(
     ("direction", "can_receive", "can_send", "state"),
     [

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from contextlib import asynccontextmanager, suppress
-
-import uvicorn
+from contextlib import asynccontextmanager
 
 from tests.support.browser import OPTIONS, chromium
-from tests.support.engines import free_port, running
+from tests.support.engines import running
 from tests.support.platform import fast_settings, order_body, running_platform
+from tests.support.serving import served_app
 
 # JavaScript that makes a script's timers run 50 times faster.
 FAST_TIMERS = b"const setTimeout = (run, ms, ...args) => window.setTimeout(run, ms / 50, ...args);\n"
@@ -105,31 +104,15 @@ class FlakyProxy:
 @asynccontextmanager
 async def open_in_browser(proxy, path, directory):
     """Serve the proxy, and keep `path` open in Chromium while the block runs."""
-    port = free_port()
-    config = uvicorn.Config(
-        proxy,
-        port=port,
-        log_config=None,
-        access_log=False,
-        lifespan="off",
-        timeout_graceful_shutdown=1,
-        ws="none",
-    )
-    server = uvicorn.Server(config)
-    serving = asyncio.create_task(server.serve())
     command = [
         chromium(),
         *OPTIONS,
         f"--user-data-dir={directory / 'browser'}",
         "--remote-debugging-port=0",
     ]
-    try:
-        with running([*command, f"http://127.0.0.1:{port}{path}"], directory / "log"):
+    async with served_app(proxy) as url:
+        with running([*command, f"{url}{path}"], directory / "log"):
             yield
-    finally:
-        server.should_exit = True
-        with suppress(asyncio.CancelledError):
-            await serving
 
 
 async def test_queued_order_polls_for_its_decision_when_streams_are_refused(tmp_path):
