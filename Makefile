@@ -141,6 +141,7 @@ test-e2e: $(DEV) ## real processes that are killed
 	$(PYTEST) tests/system/e2e
 
 bench: $(DEV) ## all benchmarks in one table
+	@sh scripts/engines.sh --bench
 	@$(BIN)/python -m benchmarks
 
 bench-cluster: engines ## speed of a cluster on this machine, and where the time goes (QUICK=1: only checks that it works)

@@ -242,8 +242,8 @@ def nginx_configuration(home: Path, port: int, backend: str) -> str:
 @asynccontextmanager
 async def _nginx(directory: Path | None, port: int, backend: str) -> AsyncIterator[int]:
     """Run nginx, and yield its process id."""
-    program = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
-    assert program, "nginx is not installed"
+    program = shutil.which("nginx") or shutil.which("nginx", path=f"/usr/sbin:{ROOT}/.engines/bin")
+    assert program, "nginx is not installed: run `sh scripts/engines.sh --bench`"
     with TemporaryDirectory(prefix="veltrix-nginx-", dir=directory) as name:
         configuration = Path(name) / "nginx.conf"
         configuration.write_text(nginx_configuration(Path(name), port, backend), encoding="utf-8")

@@ -5,6 +5,7 @@
 # What PATH and /usr/lib/postgresql have is used. The rest goes below .engines/: nothing is installed on the
 # system, no root is needed, and a run that was interrupted is continued by the next one.
 #
+#   --bench                        install only nginx, for the benchmark of a large on-sale
 #   --cluster                      install only what a cluster on this machine needs
 #   --quick                        leave out what only slow tests need
 #   VELTRIX_ENGINES_SYSTEM=no      take nothing from the system, not even what it has
@@ -274,6 +275,7 @@ get_etcd() { get_debian etcd etcdctl -- etcd-server etcd-client; }
 get_prometheus() { get_debian prometheus promtool -- prometheus; }
 get_pgbackrest() { get_debian pgbackrest -- pgbackrest; }
 get_haproxy() { get_debian ../sbin/haproxy -- haproxy; }
+get_nginx() { get_debian ../sbin/nginx -- nginx; }
 get_amtool() { get_debian amtool -- prometheus-alertmanager; } # the server itself runs only where it is installed
 get_pgbouncer() {
     update
@@ -372,6 +374,11 @@ version_of() { "$@" 2>/dev/null | grep -o -E '[0-9]+(\.[0-9]+)+' | head -n 1; }
 told() { # told NAME VERSION
     report "$1" "${2:-}" "${where:-MISSING}" >>stamps/table
 }
+
+if [ "${1:-}" = --bench ]; then
+    ensure nginx find_tool nginx
+    exit 0 # the other benchmarks run without nginx
+fi
 
 : >stamps/table
 ensure java find_java;               told java "$([ -z "$where" ] || "$where" -version 2>&1 | sed -n 's/.*version "\([^"]*\).*/\1/p')"
