@@ -271,21 +271,21 @@ get_postgres() {
     unpack "$@" $(lacking "$@")
     wrap_debian "$engines/debian/usr/lib/postgresql/${server#postgresql-}"/bin/*
 }
-get_etcd() { get_debian etcd etcdctl -- etcd-server etcd-client; }
-get_prometheus() { get_debian prometheus promtool -- prometheus; }
-get_pgbackrest() { get_debian pgbackrest -- pgbackrest; }
-get_haproxy() { get_debian ../sbin/haproxy -- haproxy; }
-get_nginx() { get_debian ../sbin/nginx -- nginx; }
-get_amtool() { get_debian amtool -- prometheus-alertmanager; } # the server itself runs only where it is installed
+get_etcd() { get_debian bin/etcd bin/etcdctl -- etcd-server etcd-client; }
+get_prometheus() { get_debian bin/prometheus bin/promtool -- prometheus; }
+get_pgbackrest() { get_debian bin/pgbackrest -- pgbackrest; }
+get_haproxy() { get_debian sbin/haproxy -- haproxy; }
+get_nginx() { get_debian sbin/nginx -- nginx; }
+get_amtool() { get_debian bin/amtool -- prometheus-alertmanager; } # the server itself runs only where it is installed
 get_pgbouncer() {
     update
     # shellcheck disable=SC2046 # a list of names
     unpack pgbouncer $(lacking pgbouncer)
     wrap_debian "$engines/debian/usr/sbin/pgbouncer"
 }
-get_debian() { # get_debian PROGRAM… -- PACKAGE…
+get_debian() { # get_debian PROGRAM… -- PACKAGE…, with the paths of the programs relative to /usr
     programs=""
-    while [ "$1" != -- ]; do programs="$programs $engines/debian/usr/bin/$1"; shift; done
+    while [ "$1" != -- ]; do programs="$programs $engines/debian/usr/$1"; shift; done
     shift
     update
     # shellcheck disable=SC2046,SC2086 # lists of names
