@@ -277,12 +277,7 @@ get_pgbackrest() { get_debian bin/pgbackrest -- pgbackrest; }
 get_haproxy() { get_debian sbin/haproxy -- haproxy; }
 get_nginx() { get_debian sbin/nginx -- nginx; }
 get_amtool() { get_debian bin/amtool -- prometheus-alertmanager; } # the server itself runs only where it is installed
-get_pgbouncer() {
-    update
-    # shellcheck disable=SC2046 # a list of names
-    unpack pgbouncer $(lacking pgbouncer)
-    wrap_debian "$engines/debian/usr/sbin/pgbouncer"
-}
+get_pgbouncer() { get_debian sbin/pgbouncer -- pgbouncer; }
 get_debian() { # get_debian PROGRAM… -- PACKAGE…, with the paths of the programs relative to /usr
     programs=""
     while [ "$1" != -- ]; do programs="$programs $engines/debian/usr/$1"; shift; done
