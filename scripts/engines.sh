@@ -98,6 +98,7 @@ find_litestream() { [ -f "stamps/litestream-$LITESTREAM" ] && own litestream; }
 find_old_litestream() { [ -f "stamps/litestream-$OLD_LITESTREAM" ] && printf '%s\n' "$engines/litestream/bin"; }
 find_pebble() { [ -f "stamps/pebble-$PEBBLE" ] && own pebble; }
 find_mail_servers() { [ -f stamps/mail-servers ] && printf '%s\n' "$engines/debian"; }
+find_fonts() { [ -d fonts ] && printf '%s\n' "$engines/fonts"; }
 pins_sum() { printf '%s' "$PATRONI_PINS" | cksum | cut -d' ' -f1; }
 
 wrap() { # wrap NAME COMMAND…: a program of our own under bin/
@@ -295,6 +296,18 @@ get_mail_servers() { # never the system's, whose configuration may relay mail
     touch stamps/mail-servers
 }
 
+get_fonts() { # outside of the system's font folders, so that each test chooses which it sees
+    update
+    rm -rf fonts fonts.new && mkdir -p fonts.new && cd fonts.new
+    apt get download fonts-dejavu-core fonts-noto-core fonts-wqy-microhei >&2
+    for deb in *.deb; do
+        case $deb in fonts-dejavu*) folder=dejavu ;; *) folder=scripts ;; esac
+        mkdir -p "$folder" && dpkg-deb -x "$deb" unpacked
+        find unpacked -type f -name '*.tt[fc]' -exec mv {} "$folder" \;
+    done
+    rm -r unpacked ./*.deb && cd .. && mv fonts.new fonts
+}
+
 get_patroni() {
     rm -rf patroni
     base=""
@@ -384,6 +397,7 @@ ensure etcd find_etcd;               told etcd "$([ -z "$where" ] || version_of 
 ensure prometheus find_prometheus;   told prometheus "$([ -z "$where" ] || version_of "$where" --version)"
 ensure haproxy find_tool haproxy;    told haproxy "$([ -z "$where" ] || version_of "$where" -v)"
 if [ "${1:-}" != --cluster ]; then
+    ensure fonts find_fonts;             told fonts "DejaVu, Noto, WenQuanYi"
     ensure pgbouncer find_tool pgbouncer; told pgbouncer "$([ -z "$where" ] || version_of "$where" --version)"
     ensure amtool find_tool amtool;      told amtool "$([ -z "$where" ] || version_of "$where" --version)"
     ensure pgbackrest find_tool pgbackrest; told pgbackrest "$([ -z "$where" ] || version_of "$where" version)"

@@ -42,6 +42,7 @@ pytest_plugins = [
     "tests.support.shared_engines",
     "tests.support.fixtures",
     "tests.support.goldens",
+    "tests.support.pdf_fonts",
     "tests.support.platforms",
     "tests.support.notification.stores",
     "tests.support.browser",

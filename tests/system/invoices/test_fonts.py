@@ -8,31 +8,29 @@ import pytest
 import typst
 from msgspec import structs
 
-from tests.support.engines import unavailable
 from tests.support.invoices.business import text_of_pdf
 from tests.support.invoices.random_invoices import NAMES_BY_SCRIPT, SELLER, any_invoice
+from tests.support.pdf_fonts import system_fonts
 from veltrix.invoices.branding import branding_template_data
 from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.layout import render_input_of
 from veltrix.invoices.pdf import render_pdf, template
-from veltrix.printing.typesetting import FONTS, font_folders, typst_compiler
+from veltrix.printing import typesetting
+from veltrix.printing.typesetting import FONTS
 
 
-def render_invoice(buyer, *, fonts=True):
-    """Return the PDF of an invoice for this buyer. `fonts=False` ignores the system's fonts."""
+def render_invoice(buyer, compiler=None):
+    """Return the PDF of an invoice for this buyer. Without a compiler, it has only the shipped fonts."""
     invoice, texts = any_invoice(Random(3))
     texts = structs.replace(texts, seller=SELLER, buyer=InvoiceParty(buyer, city="X", country="DE"))
-    compiler = typst_compiler() if fonts else typst.Compiler(font_paths=[FONTS], ignore_system_fonts=True)
+    compiler = compiler or typst.Compiler(font_paths=[FONTS], ignore_system_fonts=True)
     return render_pdf(compiler, template(), branding_template_data(), render_input_of(invoice, texts))
 
 
 @pytest.mark.parametrize("script", NAMES_BY_SCRIPT)
-def test_a_name_in_any_script_can_be_read(script):
-    """This test needs the fonts that docs/operators/index.md and the container image install."""
-    families = " ".join(typst.Fonts().families())
-    if "Noto Sans Thai" not in families or not re.search("Noto Sans CJK|WenQuanYi Micro Hei", families):
-        unavailable("Asian scripts: fonts are missing (apt-get install fonts-noto-core fonts-wqy-microhei)")
-    assert NAMES_BY_SCRIPT[script] in text_of_pdf(render_invoice(NAMES_BY_SCRIPT[script]))
+def test_a_name_in_any_script_can_be_read(script, compiler_with_system_fonts):
+    name = NAMES_BY_SCRIPT[script]
+    assert name in text_of_pdf(render_invoice(name, compiler_with_system_fonts))
 
 
 @pytest.mark.parametrize(
@@ -40,22 +38,24 @@ def test_a_name_in_any_script_can_be_read(script):
     ["Ada 👨‍👩‍👧 🎉", "Bo \ue000 {x}", *NAMES_BY_SCRIPT.values(), "".join(map(chr, range(0x4E00, 0x4E60)))],
 )
 def test_invoice_renders_any_character_without_system_fonts(name):
-    pdf = render_invoice(name, fonts=False)
+    pdf = render_invoice(name)
     assert len(pypdfium2.PdfDocument(pdf)) >= 1
     assert "Harbour" in text_of_pdf(pdf)
 
 
-def test_european_names_give_the_same_invoice_without_system_fonts():
+def test_european_names_give_the_same_invoice_without_system_fonts(compiler_with_system_fonts):
     """Latin, Greek and Cyrillic letters come from the font that Veltrix ships."""
     name = "Łucja Nguyễn Ελένη Їжак"
-    pdf = render_invoice(name, fonts=False)
-    assert pdf == render_invoice(name)
+    pdf = render_invoice(name)
+    assert pdf == render_invoice(name, compiler_with_system_fonts)
     assert name in text_of_pdf(pdf)
     assert set(re.findall(rb"/FontName ?/\w+\+(\w+)", pdf)) == {b"NotoSans"}
 
 
 def test_the_shipped_font_precedes_the_systems_version():
     """Of two fonts with the same name and style, Typst uses the first."""
-    fonts = typst.Fonts(include_system_fonts=False, font_paths=font_folders()).fonts()
+    with system_fonts():
+        fonts = typst.Fonts(include_system_fonts=False, font_paths=typesetting.font_folders()).fonts()
     paths = [font.path for font in fonts if font.family == "Noto Sans"]
+    assert any(not path.startswith(str(FONTS)) for path in paths), "the system has a version too"
     assert set(paths[:2]) == {str(FONTS / f"NotoSans-{weight}.ttf") for weight in ("Regular", "Bold")}

@@ -6,7 +6,6 @@ from dataclasses import replace
 from random import Random
 
 import pytest
-import typst
 from msgspec import structs
 
 from tests.support.engines import unavailable
@@ -35,9 +34,9 @@ def broken_rules(files):
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
-def test_invoices_with_non_latin_names_and_emoji_are_valid_pdfa(tmp_path):
+def test_invoices_with_non_latin_names_and_emoji_are_valid_pdfa(tmp_path, compiler_with_system_fonts):
     random = Random(5)
-    compiler = typst.Compiler()
+    compiler = compiler_with_system_fonts
     files = []
     for language in STANDARD_LANGUAGES:
         for _ in range(INVOICES_PER_LANGUAGE):

@@ -11,7 +11,6 @@ from random import Random
 import facturx
 import pypdfium2
 import pytest
-import typst
 from msgspec import structs
 
 from tests.support.invoices.business import SELLER, text_of_pdf
@@ -29,6 +28,7 @@ from veltrix.invoices.branding import branding_template_data
 from veltrix.invoices.content import InvoiceParty, Profile
 from veltrix.invoices.layout import electronic_of, render_input_of
 from veltrix.invoices.pdf import render_pdf, template
+from veltrix.printing.typesetting import typst_compiler
 
 STYLESHEET = "external/schematron/3.0.2/XRechnung-CII-validation.xslt"
 SPECIFICATION = b"#compliant#urn:xeinkauf.de:kosit:xrechnung_3.0"
@@ -73,7 +73,7 @@ async def test_documents_obey_the_official_rules(tmp_path):
 def test_pdf_embeds_the_xml_with_the_xrechnung_file_name_and_level():
     invoice, texts = random_xrechnung(Random(7))
     pdf = render_pdf(
-        typst.Compiler(),
+        typst_compiler(),
         template(),
         branding_template_data(),
         render_input_of(replace(invoice, language="en"), texts),
