@@ -16,11 +16,12 @@ from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
+from xml.sax.saxutils import escape
 
 from tests.support.engines import directory_for, unavailable
-from veltrix.lab.cluster.tools import CHECKOUT
+from veltrix.lab.cluster.tools import CHECKOUT, Tools
 
-OPTIONS = (
+_OPTIONS = (
     "--headless=new",
     "--no-sandbox",
     "--disable-gpu",
@@ -33,6 +34,17 @@ OPTIONS = (
     "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,PreloadTopChromeWebUI,"
     "InitialWebUI,WebUIReloadButton",
 )
+_FONT_CONFIG = """<fontconfig>
+  <dir>{fonts}</dir>
+  <cachedir>{cache}</cachedir>
+  <alias><family>system-ui</family><prefer><family>DejaVu Sans</family></prefer></alias>
+  <alias><family>monospace</family><prefer><family>DejaVu Sans Mono</family></prefer></alias>
+  <match>
+    <edit name="family" mode="append_last"><string>DejaVu Sans</string></edit>
+    <edit name="hintstyle"><const>hintslight</const></edit>
+  </match>
+</fontconfig>"""
+"""A fontconfig file that replaces the machine's fonts with DejaVu."""
 KEYS = {
     "Tab": (9, ""),
     "Escape": (27, ""),
@@ -119,7 +131,7 @@ for end, place in ((1, 10), (2, 11)):
     os.dup2(int(sys.argv[end]), place)
 os.dup2(10, 3)
 os.dup2(11, 4)
-os.execv(sys.argv[3], sys.argv[3:])
+os.execvp(sys.argv[3], sys.argv[3:])
 """
 """A script that starts Chromium with the DevTools pipe on file descriptors 3 (input) and 4 (output)."""
 
@@ -440,28 +452,32 @@ class Browser:
         return message
 
 
-def chromium() -> str:
-    """Return Chromium's path.
+def chromium(directory: Path, *, system_fonts: bool = False) -> list[str]:
+    """Return the command that starts Chromium with its files in `directory`.
 
-    If it is missing, skip the test, or fail if the run requires external programs.
+    If Chromium or its fonts are missing, skip the test, or fail if the run requires external programs.
     """
     program = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
-    return program or unavailable("the pages in a browser: Chromium is missing (apt-get install chromium)")
+    if program is None:
+        unavailable("the pages in a browser: Chromium is missing (apt-get install chromium)")
+    command = [program, *_OPTIONS, f"--user-data-dir={directory / 'browser'}"]
+    if system_fonts:
+        return command
+    fonts = Tools.from_environment().engines_directory / "fonts" / "dejavu"
+    if not any(fonts.rglob("DejaVuSans.ttf")):
+        unavailable("the pages in a browser: the DejaVu fonts are missing (make engines gets them)")
+    config = directory / "fonts.conf"
+    config.write_text(_FONT_CONFIG.format(fonts=escape(str(fonts)), cache=escape(str(directory / "fonts"))))
+    return ["env", f"FONTCONFIG_FILE={config}", *command]
 
 
 @contextmanager
-def _start_browser(directory: Path, *options: str) -> Iterator[BrowserProcess]:
-    program = chromium()
+def _start_browser(directory: Path, *options: str, system_fonts: bool = False) -> Iterator[BrowserProcess]:
+    program = chromium(directory, system_fonts=system_fonts)
     child_read, send = os.pipe()
     receive, child_write = os.pipe()
-    start = [sys.executable, "-c", _LAUNCHER_SCRIPT, str(child_read), str(child_write), program, *OPTIONS]
-    command = [
-        *start,
-        *options,
-        "--remote-debugging-pipe",
-        f"--user-data-dir={directory / 'browser'}",
-        "about:blank",
-    ]
+    launcher = [sys.executable, "-c", _LAUNCHER_SCRIPT, str(child_read), str(child_write)]
+    command = [*launcher, *program, *options, "--remote-debugging-pipe", "about:blank"]
     die_with_parent = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
     with (directory / "log").open("wb") as log:
         process = subprocess.Popen(
@@ -511,9 +527,10 @@ def pytest_unconfigure() -> None:
 
 
 @contextmanager
-def browser(directory: Path, *options: str) -> Iterator[Browser]:
-    """Open a tab in the shared browser or, if `options` are given, in a new browser in `directory`."""
-    with _start_browser(directory, *options) if options else nullcontext(_SHARED.running()) as running:
+def browser(directory: Path, *options: str, system_fonts: bool = False) -> Iterator[Browser]:
+    """Open a tab in the shared browser or, with options or `system_fonts`, in a new one in `directory`."""
+    own = _start_browser(directory, *options, system_fonts=system_fonts)
+    with own if options or system_fonts else nullcontext(_SHARED.running()) as running:
         tab = Browser(running)
         yield tab
         tab.close()

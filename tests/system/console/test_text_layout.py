@@ -54,6 +54,16 @@ async def test_layout_check_detects_overlapping_and_cut_off_text(tab, html, faul
     assert fault in " ".join(await tab.damaged_text())
 
 
+async def test_browser_sees_only_dejavu_whatever_the_machine_has(tab):
+    families = ["DejaVu Sans", "system-ui", "sans-serif", "Noto Sans", "Liberation Sans", "monospace"]
+    *widths, monospace_width = await tab.run(f"""{families}.map((family) => {{
+      const context = new OffscreenCanvas(1, 1).getContext("2d");
+      context.font = `100px ${{family}}`;
+      return context.measureText("Warteliste Черга انتظار").width;
+    }})""")
+    assert set(widths) == {widths[0]} != {monospace_width}
+
+
 async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
     """Public pages are checked in all languages, and console pages in the console's languages."""
     async with served_console() as (platform, url, link):

@@ -6,7 +6,7 @@ import asyncio
 from collections import Counter
 from contextlib import asynccontextmanager
 
-from tests.support.browser import OPTIONS, chromium
+from tests.support.browser import chromium
 from tests.support.engines import running
 from tests.support.platform import fast_settings, order_body, running_platform
 from tests.support.serving import served_app
@@ -104,12 +104,7 @@ class FlakyProxy:
 @asynccontextmanager
 async def open_in_browser(proxy, path, directory):
     """Serve the proxy, and keep `path` open in Chromium while the block runs."""
-    command = [
-        chromium(),
-        *OPTIONS,
-        f"--user-data-dir={directory / 'browser'}",
-        "--remote-debugging-port=0",
-    ]
+    command = [*chromium(directory), "--remote-debugging-port=0"]
     async with served_app(proxy) as url:
         with running([*command, f"{url}{path}"], directory / "log"):
             yield

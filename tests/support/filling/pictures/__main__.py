@@ -115,7 +115,7 @@ async def main(directory: Path, chosen: list[str]) -> None:
                 RemotePlatform(connect, URL, "", clock.later, partial(spooled, config), keys)
             )
             async with served_app(connect.options["transport"].app) as url:
-                with browser(directory, "--hide-scrollbars", "--lang=en-GB") as tab:
+                with browser(directory, "--hide-scrollbars", "--lang=en-GB", system_fonts=True) as tab:
                     await tab.open(url + placeholders["sign_in"])
                     # Confirm the sign-in, and wait for the next page.
                     await tab.leave("document.querySelector('main form').requestSubmit()")
