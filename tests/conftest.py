@@ -15,16 +15,10 @@ from veltrix.observability import logging as logs
 
 # "ci" uses the same examples on every run, so that a commit always gets the same result. "full" (--full) and
 # "thorough" draw new ones; turn their failures into an @example or a separate test.
-settings.register_profile("ci", max_examples=50, stateful_step_count=30, deadline=None, derandomize=True)
-settings.register_profile("full", max_examples=250, stateful_step_count=50, deadline=None, print_blob=True)
-settings.register_profile(
-    "thorough",
-    max_examples=2_000,
-    stateful_step_count=80,
-    deadline=None,
-    print_blob=True,
-    suppress_health_check=[HealthCheck.too_slow],
-)
+UNTIMED = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.register_profile("ci", UNTIMED, max_examples=50, stateful_step_count=30, derandomize=True)
+settings.register_profile("full", UNTIMED, max_examples=250, stateful_step_count=50, print_blob=True)
+settings.register_profile("thorough", UNTIMED, max_examples=2_000, stateful_step_count=80, print_blob=True)
 PROFILE = os.environ.get("HYPOTHESIS_PROFILE", "ci")
 settings.load_profile(PROFILE)
 

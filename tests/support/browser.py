@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 from xml.sax.saxutils import escape
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import directory_for, unavailable
 from veltrix.lab.cluster.tools import CHECKOUT, Tools
 
@@ -319,7 +320,7 @@ class Browser:
         It polls from outside: a script that waits in the page that is left can be frozen with that page.
         """
         await self.run("history.back()")
-        async with asyncio.timeout(60):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while not await self.run(f"document.readyState === 'complete' && !!({condition})"):  # noqa: ASYNC110 - a restored page has no load event
                 await asyncio.sleep(0.02)
 

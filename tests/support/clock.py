@@ -9,11 +9,12 @@ how long to wait for either.
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import threading
 import time
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import ExitStack, asynccontextmanager, contextmanager
 from datetime import UTC, datetime
 from time import monotonic as real_monotonic
 from unittest.mock import patch
@@ -25,10 +26,13 @@ import time_machine
 from tests.support.paths import ROOT
 from tests.support.virtual_loop import VirtualLoop
 from veltrix.adapters.system import SystemClock
+from veltrix.lab.simulator.loop import SimulatedLoop
 
 START = datetime(2027, 1, 13, 10, tzinfo=UTC)
 VALID_FROM, VALID_UNTIL = datetime(2020, 1, 1, tzinfo=UTC), datetime(2120, 1, 1, tzinfo=UTC)
 """The validity of test certificates. OpenSSL checks it against the machine's date, not the test's."""
+HANG_TIMEOUT_S = 240
+"""How long a test waits in real time for something that must happen. Even a slow, busy machine needs less."""
 _FAST_SUITE = ROOT / "tests" / "fast"
 _start_thread = threading.Thread.start
 
@@ -109,6 +113,28 @@ class WallClock:
 
 
 wall_clock = WallClock()
+
+
+@asynccontextmanager
+async def within(virtual_s: float) -> AsyncIterator[None]:
+    """Time out after `virtual_s` seconds of virtual time. On real time, only a hang times out."""
+    loop = asyncio.get_running_loop()
+
+    def expire() -> None:
+        timeout.reschedule(loop.time() + (0 if _is_virtual(loop) else HANG_TIMEOUT_S))
+
+    async with asyncio.timeout(None) as timeout:
+        timer = loop.call_later(virtual_s, expire)
+        try:
+            yield
+        finally:
+            timer.cancel()
+
+
+def _is_virtual(loop: asyncio.AbstractEventLoop) -> bool:
+    if isinstance(loop, FastSuiteLoop):
+        return wall_clock.is_virtual
+    return isinstance(loop, VirtualLoop | SimulatedLoop)
 
 
 def _start_thread_in_real_time(thread: threading.Thread) -> None:

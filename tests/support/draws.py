@@ -12,7 +12,7 @@ from typing import Any
 
 import httpx
 
-from tests.support.clock import wall_clock
+from tests.support.clock import wall_clock, within
 from tests.support.domain.partition import NOW_MS, Partition, event_spec, partition_with_rules
 from tests.support.platform import POLL_S, Platform, order_body
 from veltrix.domain import commands, limits
@@ -98,7 +98,7 @@ class PlatformDraw:
     async def _until(self, condition: Any) -> Event:
         """Wait until the event meets `condition` in the service's cache, which pages read."""
         cache = self.platform.service.foundation.event_cache
-        async with asyncio.timeout(30):
+        async with within(30):
             while not condition((await cache.find(self.event)).event):  # noqa: ASYNC110 - it has no signal
                 await asyncio.sleep(POLL_S)
         return await self.stored_event()

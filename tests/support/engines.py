@@ -25,6 +25,7 @@ from typing import NamedTuple, NoReturn
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from veltrix.lab.cluster.tools import Account, EngineMissing, Tools
 
 # Rename the variable, because Veltrix rejects unknown VELTRIX_ variables. It stays in the environment so that
@@ -32,7 +33,6 @@ from veltrix.lab.cluster.tools import Account, EngineMissing, Tools
 if "VELTRIX_REQUIRE_ENGINES" in os.environ:
     os.environ["TESTS_REQUIRE_ENGINES"] = os.environ.pop("VELTRIX_REQUIRE_ENGINES")
 REQUIRED = os.environ.get("TESTS_REQUIRE_ENGINES", "") not in ("", "0")
-START_TIMEOUT_S = 90.0
 PORTS = range(10_000, 15_000)
 """Ports for test servers, below those of local clusters and the ephemeral range."""
 SCRATCH_BYTES = 4 << 30
@@ -59,13 +59,13 @@ class RunningProcess:
 
     def start_failure(self, ready: Callable[[], bool]) -> str | None:
         """Wait until the process is ready. If it exits or times out, return a message with its log's tail."""
-        deadline_s = time.monotonic() + START_TIMEOUT_S
+        deadline_s = time.monotonic() + HANG_TIMEOUT_S
         while not ready():
             exit_code = self.process.poll()
             if exit_code is not None or time.monotonic() > deadline_s:
                 tail = "\n".join(self.log.read_text(errors="replace").splitlines()[-15:])
                 state = (
-                    f"is not ready after {START_TIMEOUT_S:.0f} s"
+                    f"is not ready after {HANG_TIMEOUT_S:.0f} s"
                     if exit_code is None
                     else f"exited with {exit_code}"
                 )

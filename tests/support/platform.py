@@ -20,7 +20,7 @@ from zoneinfo import ZoneInfo
 
 import httpx
 
-from tests.support.clock import wall_clock
+from tests.support.clock import wall_clock, within
 from veltrix.adapters.memory import (
     MemoryAccess,
     MemoryBeacon,
@@ -263,7 +263,7 @@ class Platform:
     async def wait_for_rules_adoption(self) -> None:
         """Wait until the first log partition has switched to the configured version of the business rules."""
         head = None
-        async with asyncio.timeout(30):
+        async with within(30):
             while head is None or head.rules_version < self._rules_version:
                 head = await self.ledger.head(0)
                 await asyncio.sleep(0)
@@ -282,7 +282,7 @@ class Platform:
 
     async def until_appended(self, count: int) -> None:
         """Wait until at least this many records were appended to the first partition."""
-        async with asyncio.timeout(30):
+        async with within(30):
             while await self.log_length() < count:  # noqa: ASYNC110 - the log signals only its readers
                 await asyncio.sleep(POLL_S)
 
@@ -340,7 +340,7 @@ def fast_settings(**changes: Any) -> Settings:
 
 async def until(condition: Any, timeout_s: float = 30.0) -> None:
     """Wait until the condition holds, first by yielding to other tasks and then by sleeping."""
-    async with asyncio.timeout(timeout_s):
+    async with within(timeout_s):
         for turn in itertools.count():
             if condition():  # there is no event to wait for
                 return

@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 
-from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess
+from tests.support.clock import HANG_TIMEOUT_S
+from tests.support.e2e.running import ServerProcess
 
 
 class SharedPlatform(ServerProcess):
@@ -47,7 +48,7 @@ class SharedPlatform(ServerProcess):
         self._loop.close()
 
     def _wait(self, work: Coroutine[Any, Any, Any]) -> Any:
-        return asyncio.run_coroutine_threadsafe(work, self._loop).result(2 * START_TIMEOUT_S)
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result(2 * HANG_TIMEOUT_S)
 
 
 @pytest.fixture(scope="session")

@@ -14,13 +14,13 @@ from dataclasses import replace
 import pytest
 from starlette.responses import PlainTextResponse
 
+from tests.support.clock import HANG_TIMEOUT_S
 from veltrix.app.connections import ConnectionLimits, Connections, max_connections
 from veltrix.app.http_server import listen_on, serve_http
 from veltrix.app.process import run_on_fast_loop
 from veltrix.observability.logging import captured
 from veltrix.observability.metrics import Metrics
 
-TIMEOUT_S = 30
 SHORT_TIMEOUTS = ConnectionLimits(
     total=100, per_address=100, headers_s=0.2, idle_s=0.2, unread_s=0.2, sweep_s=0.05
 )
@@ -49,7 +49,7 @@ async def serving(connection_limits, app=None):
 
         connections = Connections(connection_limits, metrics)
         async with (
-            asyncio.timeout(TIMEOUT_S),
+            asyncio.timeout(HANG_TIMEOUT_S),
             serve_http(app or default_app, [listener], 100, metrics, connections),
         ):
             try:
@@ -243,4 +243,4 @@ def test_waiting_connections_are_accepted_together():
                     await asyncio.sleep(0)
         return iterations
 
-    assert run_on_fast_loop(asyncio.wait_for(count_loop_iterations(80), TIMEOUT_S)) < 20
+    assert run_on_fast_loop(asyncio.wait_for(count_loop_iterations(80), HANG_TIMEOUT_S)) < 20

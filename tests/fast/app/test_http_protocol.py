@@ -12,12 +12,12 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.platform import fast_settings, running_platform
 from veltrix.app.connections import ConnectionLimits, Connections
 from veltrix.app.http_server import listen_on, serve_http
 from veltrix.observability.metrics import NullMetrics
 
-TIMEOUT_S = 30
 LONG_TIMEOUTS = ConnectionLimits(total=100, per_address=100, headers_s=600, idle_s=600)
 CHUNK = 10_000
 
@@ -57,7 +57,10 @@ async def connected(app=echo):
     with listen_on("http", "127.0.0.1", port=0, backlog=100) as listener:
         port = listener.getsockname()[1]
         connections = Connections(LONG_TIMEOUTS, NullMetrics())
-        async with asyncio.timeout(TIMEOUT_S), serve_http(app, [listener], 100, NullMetrics(), connections):
+        async with (
+            asyncio.timeout(HANG_TIMEOUT_S),
+            serve_http(app, [listener], 100, NullMetrics(), connections),
+        ):
             reader, writer = await asyncio.open_connection("127.0.0.1", port, limit=2**20)
             try:
                 yield reader, writer
@@ -287,7 +290,7 @@ async def test_shutdown_completes_running_request_with_connection_close():
     with listen_on("http", "127.0.0.1", port=0, backlog=100) as listener:
         port = listener.getsockname()[1]
         connections = Connections(LONG_TIMEOUTS, NullMetrics())
-        async with asyncio.timeout(TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             async with serve_http(slow, [listener], 100, NullMetrics(), connections):
                 idle, unused = await asyncio.open_connection("127.0.0.1", port)
                 reader, writer = await asyncio.open_connection("127.0.0.1", port)

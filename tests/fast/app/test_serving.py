@@ -10,10 +10,9 @@ import httpx
 import pytest
 from starlette.responses import Response
 
+from tests.support.clock import HANG_TIMEOUT_S
 from veltrix.app.http_server import listen_on, reuse_port_socket, with_cors
 from veltrix.ports.errors import Unavailable
-
-TIMEOUT_S = 30
 
 
 @pytest.mark.parametrize(
@@ -63,7 +62,7 @@ def test_processes_get_equally_many_connections():
         def count_accepted(connections):
             address = listener.getsockname()
             for _ in range(connections):
-                stack.enter_context(socket.create_connection(address, TIMEOUT_S))
+                stack.enter_context(socket.create_connection(address, HANG_TIMEOUT_S))
             return [sum(1 for _ in _accept_pending(sock)) for sock in sockets]
 
         assert min(count_accepted(400)) > 40

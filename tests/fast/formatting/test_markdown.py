@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import random
 import re
-import time
 from xml.etree import ElementTree
 
 import pytest
 
+from tests.support.work import assert_linear, lines_at_most
 from veltrix.formatting.markdown import markdown_to_html, markdown_to_text
 
 LINK_ATTRIBUTES = 'target="_blank" rel="noopener nofollow"'
@@ -91,12 +91,15 @@ def test_link_cannot_inject_attributes_or_tags():
 @pytest.mark.parametrize(
     "part", ["[", "[a](", "**a ", "*a ", "a@", "a.", "https://", "www.", "*", "](", "- ", "[a](https://", " "]
 )
-def test_pathological_input_of_maximum_length_renders_quickly(part):
-    text = (part * 10_000)[:10_000]
-    begin = time.process_time()
-    markdown_to_html(text)
-    markdown_to_text(text)
-    assert time.process_time() - begin < 0.5
+def test_pathological_input_renders_with_linear_work(part):
+    def render(length):
+        text = (part * length)[:length]
+        markdown_to_html.__wrapped__(text)  # without the cache
+        markdown_to_text.__wrapped__(text)
+
+    with lines_at_most(500_000):
+        render(10_000)
+    assert_linear(render, 20_000)
 
 
 def compact_html(text):

@@ -13,15 +13,16 @@ import base64
 import email.message
 import email.policy
 import re
-import time
 from email.mime.message import MIMEMessage
 from email.mime.multipart import MIMEMultipart
+from functools import cache
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.messaging.bounces import NOTICE, arf, dsn, recipient_status
+from tests.support.work import assert_linear, lines_at_most
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.bounces import may_be_report
@@ -208,33 +209,41 @@ def test_corrupted_report_is_parsed_or_rejected_cleanly(data):
     assert all(len(token) == len(TOKEN) for token in report.tokens)
 
 
-NESTED_MULTIPARTS = b"".join(
-    b"Content-Type: multipart/mixed; boundary=b%d\n\n--b%d\n" % (depth, depth) for depth in range(20_000)
-)
+REPORT_TYPE = b"Content-Type: multipart/report"
+NESTED_MULTIPART = b"Content-Type: multipart/mixed; boundary=b%d\n\n--b%d\n"
 HOSTILE_REPORTS = {
-    "deeply nested": b"Content-Type: multipart/report; boundary=b0\n\n--b0\n" + NESTED_MULTIPARTS,
-    "many boundaries": b"Content-Type: multipart/report; boundary=b\n\n" + b"--b\n" * 200_000,
-    "a quote that never ends": b'Content-Type: multipart/report; x="' + b";" * 60_000 + b"\n\n",
-    "many headers": b"".join(b"a%d: b\n" % number for number in range(6_000)),
-    "many continued lines": b"Content-Type: multipart/report;\n" + b" x\n" * 20_000,
-    "many groups": dsn(recipient_status()).replace(b"Action: failed", b"\n\n".join([b"a: b"] * 200_000))[
-        :900_000
-    ],
-    "encoded words": b"To: " + b"=?utf-8?b?" * 6_000 + b"\nContent-Type: multipart/report; boundary=b\n\n",
-    "only line ends": b"\n" * 1_000_000,
-    "only carriage returns": b"\r" * 1_000_000,
-    "parameters of parameters": b"Content-Type: multipart/report"
-    + b"".join(b"; boundary*%d*=x" % number for number in range(3_000))
-    + b"\n\n",
+    "deeply nested": lambda size: (
+        REPORT_TYPE
+        + b"; boundary=b\n\n--b\n"
+        + b"".join(NESTED_MULTIPART % (depth, depth) for depth in range(18 * size))
+    ),
+    "many boundaries": lambda size: REPORT_TYPE + b"; boundary=b\n\n" + b"--b\n" * 200 * size,
+    "a quote that never ends": lambda size: REPORT_TYPE + b'; x="' + b";" * 60 * size + b"\n\n",
+    "many headers": lambda size: b"".join(b"a%d: b\n" % number for number in range(6 * size)),
+    "many continued lines": lambda size: REPORT_TYPE + b";\n" + b" x\n" * 20 * size,
+    "many groups": lambda size: dsn(recipient_status()).replace(b"Action: failed", b"a: b\n\n" * 150 * size),
+    "encoded words": lambda size: b"To: %s\n%s; boundary=b\n\n" % (b"=?utf-8?b?" * 6 * size, REPORT_TYPE),
+    "only line ends": lambda size: b"\n" * 1_000 * size,
+    "only carriage returns": lambda size: b"\r" * 1_000 * size,
+    "parameters of parameters": lambda size: (
+        REPORT_TYPE + b"".join(b"; boundary*%d*=x" % number for number in range(3 * size)) + b"\n\n"
+    ),
 }
+"""At size 1,000, each report comes close to the limit for a whole report or for its headers."""
 
 
 @pytest.mark.parametrize("name", HOSTILE_REPORTS)
-def test_hostile_report_is_rejected_within_a_second(name):
-    began_s = time.process_time()
-    with pytest.raises(UnusableReport):
-        parse_bounce_report(HOSTILE_REPORTS[name])
-    assert time.process_time() - began_s < 1.0
+def test_hostile_report_is_rejected_with_linear_work(name):
+    build = cache(HOSTILE_REPORTS[name])
+
+    def reject(size):
+        with pytest.raises(UnusableReport):
+            parse_bounce_report(build(size))
+
+    assert len(build(1_000)) <= limits.REPORT_MAX_BYTES
+    with lines_at_most(1_000_000):
+        reject(1_000)
+    assert_linear(reject, 1_000)
 
 
 @given(

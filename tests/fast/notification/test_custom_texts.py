@@ -7,7 +7,6 @@ text, HTML), and a `CustomText` is its compiled form. `TEMPLATED` lists the mail
 
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 from email import policy
 from email.header import decode_header, make_header
@@ -21,6 +20,7 @@ from hypothesis import strategies as st
 
 from tests.support.notification.harness import ORGANIZER, SENDER, SIGNER, TEXTS
 from tests.support.notification.mails import notice_data, render_notice
+from tests.support.work import lines_at_most
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind
@@ -193,14 +193,13 @@ TEMPLATE_FRAGMENTS = st.sampled_from(
 
 @settings(max_examples=300, deadline=None)
 @given(st.lists(TEMPLATE_FRAGMENTS, max_size=25) | st.text(max_size=80).map(lambda text: [text]))
-def test_any_template_is_rejected_or_rendered_quickly(pieces: list[str]):
-    began_s = time.process_time()
+def test_any_template_is_rejected_or_rendered_with_limited_work(pieces: list[str]):
+    draft = Draft("reminder", "en", "Subject", "x" + "".join(pieces), "".join(pieces))
     try:
-        custom = CustomText(Draft("reminder", "en", "Subject", "x" + "".join(pieces), "".join(pieces)))
-        custom.render_samples()
+        with lines_at_most(10_000_000):
+            CustomText(draft).render_samples()
     except TemplateFault as error:
         assert error.fault.field in ("text", "html")
-    assert time.process_time() - began_s < 5.0  # 10⁹ rounds take minutes
 
 
 @pytest.mark.parametrize(

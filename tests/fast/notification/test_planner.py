@@ -16,6 +16,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.support.clock import within
 from tests.support.notification.harness import (
     HOLDS,
     TERM,
@@ -408,10 +409,12 @@ async def test_running_planner_is_woken_by_the_feed(harness):
     process.planner.wake_dispatcher = wait_for_wakeup.set
     await asyncio.sleep(0)
     await harness.publish()
-    await asyncio.wait_for(wait_for_wakeup.wait(), 5)
+    async with within(5):
+        await wait_for_wakeup.wait()
     assert await harness.kinds_and_recipients(ada) == [("confirmed", ADA)]
     process.planner.stop()
-    await asyncio.wait_for(running, 5)
+    async with within(5):
+        await running
 
 
 def random_batches(facts: Sequence[NumberedFact], data: st.DataObject) -> list[Sequence[NumberedFact]]:

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.clock import within
 from tests.support.notification.harness import (
     NotificationHarness,
     SeededRandomBytes,
@@ -78,7 +79,8 @@ async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_pat
     for number in range(30):
         await harness.register(event, f"P{number}")
     await harness.publish()
-    await asyncio.wait_for(mailbox.all_sent.wait(), 10)
+    async with within(10):
+        await mailbox.all_sent.wait()
     await first.stop()
     await first.stop()
     assert not _ready(first)
@@ -88,7 +90,8 @@ async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_pat
     await harness.publish()
     second = make_service(harness)
     await second.start()
-    await asyncio.wait_for(mailbox.all_sent.wait(), 10)
+    async with within(10):
+        await mailbox.all_sent.wait()
     await second.stop()
     assert await second.settled()
     assert len(mailbox.tries) == 60
@@ -106,7 +109,8 @@ async def test_two_services_on_one_store_send_each_mail_once(tmp_path):
     for number in range(100):
         await harness.register(event, f"P{number}")
         await harness.publish(harness.facts[-1:])
-    await asyncio.wait_for(mailbox.all_sent.wait(), 10)
+    async with within(10):
+        await mailbox.all_sent.wait()
     for instance in services:
         await instance.stop()
     assert len(mailbox.tries) == 100
@@ -135,16 +139,19 @@ async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeyp
 
     service = make_service(harness, requests_first)
     await service.start()
-    await asyncio.wait_for(polled.wait(), 10)
+    async with within(10):
+        await polled.wait()
     before = await harness.notices.position(0)
     await harness.register(event)
     await harness.publish()
     for _ in range(0 if cache_full else 3):
         polled.clear()
-        await asyncio.wait_for(polled.wait(), 10)
+        async with within(10):
+            await polled.wait()
         assert await harness.notices.position(0) == before
     is_busy = cache_full
-    await asyncio.wait_for(mailbox.all_sent.wait(), 10)
+    async with within(10):
+        await mailbox.all_sent.wait()
     await service.stop()
 
 
@@ -158,7 +165,8 @@ async def test_service_is_not_settled_while_facts_are_unprocessed():
     mailbox = harness.mailbox = SignallingMailbox(expected=1)
     service = make_service(harness)
     await service.start()
-    await asyncio.wait_for(mailbox.all_sent.wait(), 10)
+    async with within(10):
+        await mailbox.all_sent.wait()
     await service.stop()
     assert await service.settled()
     await harness.submit(CancelEvent(), event)

@@ -13,6 +13,7 @@ import re
 
 import pytest
 
+from tests.support.clock import within
 from tests.support.console.browsing import running_console
 from tests.support.invitations import inviting_organizer, parse_mail
 from tests.support.outages import in_simulated_time
@@ -42,7 +43,7 @@ async def mail_to(harness, name, words):
     async def has_arrived():
         return texts()
 
-    async with asyncio.timeout(30):
+    async with within(30):
         await harness.until(has_arrived)
     return texts()[0]
 

@@ -17,6 +17,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.support.clock import within
 from tests.support.domain.partition import event_spec
 from tests.support.processing.harness import ProcessingHarness
 from tests.support.rules_versions import VERSION_4
@@ -54,7 +55,8 @@ async def decide_registrations(harness: ProcessingHarness, registrations: int = 
 async def drain(relay: Relay) -> None:
     """Run the relay until it has published everything."""
     relay.stop()
-    await asyncio.wait_for(relay.run(), 20)
+    async with within(20):
+        await relay.run()
 
 
 async def relayed_seq(harness: ProcessingHarness) -> int:

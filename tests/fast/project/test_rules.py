@@ -91,6 +91,19 @@ def test_test_names_of_fewer_than_three_words_are_reported():
 
 
 @pytest.mark.parametrize(
+    ("source", "findings"),
+    [
+        ("assert time.process_time() - began_s < 1", 1),
+        ("took_s = monotonic() - began_s\nassert took_s <= 30", 1),
+        ("assert time.monotonic() - began_s >= 0.3", 0),
+        ("assert loop.time() - began_s < 1", 0),
+    ],
+)
+def test_upper_limits_on_real_time_are_found(source, findings):
+    assert len(list(rules.time_limit_findings(source))) == findings
+
+
+@pytest.mark.parametrize(
     ("comment", "findings"),
     [
         ("# noqa", 1),

@@ -70,6 +70,7 @@ def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
         path.name.startswith("test_") or path.parent.name == "suites"
     ):
         yield "test names", rules.short_test_name_findings(source)
+        yield "time limits", rules.time_limit_findings(source)
     if not path.is_relative_to(ROOT / "tests"):
         yield "long functions", (f"{name}: {lines}" for name, lines in rules.long_functions(source))
     yield "exemptions", rules.exemption_findings(source)
@@ -112,6 +113,10 @@ def fail_on_findings(findings: list[str]) -> None:
 def test_core_packages_use_system_resources_only_through_adapters(findings_by_rule):
     """Core packages must not use clocks, randomness, threads, the environment or files directly."""
     fail_on_findings(findings_by_rule["outside world"])
+
+
+def test_no_test_asserts_an_upper_limit_on_time(findings_by_rule):
+    fail_on_findings(findings_by_rule["time limits"])
 
 
 def test_modules_have_docstrings(findings_by_rule):

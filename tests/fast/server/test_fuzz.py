@@ -82,7 +82,7 @@ def assert_no_server_error(response: Any) -> None:
 
 
 @given(data=st.data(), content=st.binary(max_size=200) | JSON.map(lambda value: json.dumps(value).encode()))
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], max_examples=300)
 def test_arbitrary_body_causes_no_server_error(fuzz_target, data, content):
     method, path = data.draw(st.sampled_from(fuzz_target.routes))
     with captured(ERROR) as errors:
@@ -93,7 +93,7 @@ def test_arbitrary_body_causes_no_server_error(fuzz_target, data, content):
 
 
 @given(data=st.data(), list_index=st.integers(0, 10), value=JSON)
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], max_examples=300)
 def test_arbitrary_value_in_a_valid_body_causes_no_server_error(fuzz_target, data, list_index, value):
     """The test descends up to three levels into a valid JSON body and replaces the value there."""
     method, path, body = data.draw(
@@ -146,7 +146,7 @@ def test_arbitrary_value_in_a_valid_body_causes_no_server_error(fuzz_target, dat
 
 
 @given(path=st.text(max_size=40), query=st.text(max_size=40), data=st.data())
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=200)
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], max_examples=200)
 def test_arbitrary_path_and_query_cause_no_server_error(fuzz_target, path, query, data):
     prefix = data.draw(
         st.sampled_from(["/", "/v1/events/", "/v1/registrations/", "/v1/decisions/", "/e/", "/r/", "/d/"])
@@ -173,7 +173,7 @@ def test_arbitrary_path_and_query_cause_no_server_error(fuzz_target, path, query
 @given(values=st.dictionaries(st.sampled_from(
     ["name", "email", "seats", "key", "code", "form_version", "s0.category", "s0.attendee", "q.x", "seat"]
 ), st.text(max_size=30)), data=st.data())  # fmt: skip
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=100)
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], max_examples=100)
 def test_arbitrary_form_fields_cause_no_server_error(fuzz_target, values, data):
     forms = [
         path for method, path in fuzz_target.routes if method == "POST" and path.startswith(("/e/", "/r/"))

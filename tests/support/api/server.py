@@ -10,14 +10,13 @@ from dataclasses import dataclass
 
 import uvicorn
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.platform import Platform, fast_settings, order_body
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import WEBHOOK, Notice, PlannedNotices
 from veltrix.ports.registration import ConsolePorts
-
-START_TIMEOUT_S = 60.0
 
 
 @dataclass
@@ -133,7 +132,7 @@ class _ServerThread(threading.Thread):
         """Stop the server, and wait for the thread to exit."""
         if self._uvicorn is not None:
             self._uvicorn.should_exit = True
-        self.join(START_TIMEOUT_S)
+        self.join(HANG_TIMEOUT_S)
 
 
 @contextmanager
@@ -141,7 +140,7 @@ def serving() -> Iterator[Server]:
     """Serve a platform with sample data in a thread until the block ends."""
     thread = _ServerThread()
     thread.start()
-    assert thread.ready.wait(START_TIMEOUT_S), "the server did not start in time"
+    assert thread.ready.wait(HANG_TIMEOUT_S), "the server did not start in time"
     assert thread.server is not None
     try:
         yield thread.server

@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.support.clock import HANG_TIMEOUT_S
+
 
 def environment(home: Path, **variables: str) -> dict[str, str]:
     """Return an environment with its own home directory and no inherited Veltrix or terminal settings."""
@@ -28,6 +30,6 @@ def veltrix(home: Path, *arguments: str, **variables: str) -> subprocess.Complet
         capture_output=True,
         text=True,
         encoding="utf-8",
-        timeout=60,
+        timeout=HANG_TIMEOUT_S,
         check=False,
     )

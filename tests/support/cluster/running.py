@@ -14,12 +14,12 @@ from typing import Any
 import asyncpg
 import httpx
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import EVENT
 from tests.support.engines import PostgresServer
 from tests.support.processes import Process as VeltrixProcess
 from tests.support.processes import veltrix
 
-START_TIMEOUT_S = 60.0
 PARTITIONS = 4
 
 
@@ -92,7 +92,7 @@ class Process:
         assert self.process is not None
         if self.process.returncode is None:
             self.process.send_signal(number)
-        code = await asyncio.wait_for(self.process.wait(), START_TIMEOUT_S)
+        code = await asyncio.wait_for(self.process.wait(), HANG_TIMEOUT_S)
         assert self._reading is not None
         await self._reading
         return code

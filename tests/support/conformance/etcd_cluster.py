@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import RunningProcess, answers_http, directory_for, free_port, running
 from veltrix.lab.cluster.etcd import start_command
 from veltrix.lab.cluster.tools import Tools
@@ -74,7 +75,7 @@ class EtcdCluster:
 
     def leader(self) -> int:
         """The index of the leader."""
-        deadline_s = time.monotonic() + 10
+        deadline_s = time.monotonic() + HANG_TIMEOUT_S
         while time.monotonic() < deadline_s:
             for index in self.processes:
                 status = self.ctl("endpoint", "status", "--write-out=json", endpoint=index, check=False)

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any
 
+from tests.support.clock import within
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.ports.feed import FactBatch, Reply
@@ -53,7 +54,7 @@ class Listener:
 
     async def wait_for(self, count: int) -> list[Reply]:
         """Wait for at least `count` replies, and return all replies received."""
-        async with asyncio.timeout(10):
+        async with within(10):
             while len(self.received) < count:
                 self._arrived.clear()
                 await self._arrived.wait()

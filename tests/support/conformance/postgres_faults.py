@@ -10,15 +10,14 @@ from typing import Any
 
 import asyncpg
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import PostgresServer
 from veltrix.adapters.postgres.roles import PROCESSING
-
-DEADLINE_S = 20.0
 
 
 async def until(condition: Callable[[], Awaitable[Any]]) -> Any:
     """Poll `condition` until its result is truthy, and return that result."""
-    async with asyncio.timeout(DEADLINE_S):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         while not (result := await condition()):  # noqa: ASYNC110 - polls the server
             await asyncio.sleep(0.01)
     return result

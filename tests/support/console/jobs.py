@@ -3,12 +3,13 @@
 import asyncio
 import re
 
+from tests.support.clock import within
 from tests.support.platform import POLL_S
 
 
 async def wait_for_job_page(browser):
     """Reload the open job page until the job has ended, and return its HTML."""
-    async with asyncio.timeout(30):
+    async with within(30):
         text = await browser.open(browser.page.url.path)
         while "data-refresh" in text:
             await asyncio.sleep(POLL_S)

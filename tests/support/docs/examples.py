@@ -14,6 +14,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.docs import pages
 from tests.support.e2e.running import ServerProcess
 from tests.support.paths import ROOT
@@ -23,7 +24,6 @@ EXACT_FIELDS = frozenset(
 )
 """Fields whose values must match the manual. For other fields, only the type must match."""
 RESPONSE_BLOCKS = (("json", "answer"), ("json", "lines"))
-TIMEOUT_S = 60.0
 QUICK_START = pages.DOCS / "api/index.md"
 
 
@@ -80,7 +80,7 @@ async def run(
         stderr=asyncio.subprocess.PIPE,
     )  # fmt: skip
     try:
-        async with asyncio.timeout(TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             _, errors = await process.communicate()
     except TimeoutError:
         process.kill()

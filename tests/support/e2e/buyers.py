@@ -15,6 +15,7 @@ import httpx
 import pytest
 
 from tests.payment_doubles import stripe
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import ServerProcess, key_of, person
 from veltrix.ports.payment_provider import RefundState
 
@@ -97,7 +98,7 @@ class Buyer:
         """Poll `path` until the response meets `condition`, delivering webhooks in between."""
         result = None
         try:
-            async with asyncio.timeout(120):
+            async with asyncio.timeout(HANG_TIMEOUT_S):
                 while not condition(result := await self.request(method, path, body)):
                     await self.deliver_webhooks()
         except TimeoutError:

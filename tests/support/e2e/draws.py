@@ -18,8 +18,9 @@ from typing import Any
 
 import httpx
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.drand import sign
-from tests.support.e2e.running import START_TIMEOUT_S, key_of, person, until
+from tests.support.e2e.running import key_of, person, until
 from veltrix.domain.draws.protocol import entry_id
 from veltrix.encoding.wire import rfc3339
 from veltrix.lab.invariants.draws import expected_order
@@ -113,7 +114,7 @@ class Entrants:
             assert counts == dict.fromkeys(recipients, 1)
 
     async def _proof_when(self, condition: Any) -> dict[str, Any]:
-        async with asyncio.timeout(START_TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while True:
                 proof = (await self._request("GET", f"{self._event_path}/draw")).json()
                 if condition(proof):

@@ -17,10 +17,10 @@ from typing import Any
 import httpx
 import psutil
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import unavailable
 from tests.support.processes import Process, veltrix
 
-START_TIMEOUT_S = 60.0
 EVENT = {
     "slug": "autumn",
     "title": {"default": "en", "values": {"en": "Autumn evening", "de": "Herbstabend"}},
@@ -92,7 +92,7 @@ class ServerProcess:
         )
         serving: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         self._reader = asyncio.create_task(self._read(serving))
-        self.url = await asyncio.wait_for(serving, START_TIMEOUT_S)
+        self.url = await asyncio.wait_for(serving, HANG_TIMEOUT_S)
 
     async def _read(self, serving: asyncio.Future[str]) -> None:
         assert self.process is not None
@@ -109,7 +109,7 @@ class ServerProcess:
 
     async def _wait_for_exit(self) -> int:
         assert self.process is not None
-        code = await asyncio.wait_for(self.process.wait(), START_TIMEOUT_S)
+        code = await asyncio.wait_for(self.process.wait(), HANG_TIMEOUT_S)
         if self._reader is not None:
             await self._reader
         return code
@@ -153,7 +153,7 @@ class ServerProcess:
         call.
         """
         counts: set[str] = set()
-        async with self.public() as http, asyncio.timeout(START_TIMEOUT_S):
+        async with self.public() as http, asyncio.timeout(HANG_TIMEOUT_S):
             # Three values: the initial count, a round that may have begun earlier, and a full new round.
             while len(counts) < 3:
                 page = (await http.get("/metrics")).text
@@ -257,7 +257,7 @@ def key_of(number: int) -> str:
 
 async def wait_for_notices(organizer: httpx.AsyncClient, channel: str, people: int) -> list[dict[str, Any]]:
     """Wait until a channel has exactly `people` notices, all accepted, and return their details."""
-    async with asyncio.timeout(START_TIMEOUT_S):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         while True:
             response = await organizer.get("/v1/notices", params={"channel": channel, "limit": 100})
             assert response.status_code == 200, response.text
@@ -272,8 +272,8 @@ async def wait_for_notices(organizer: httpx.AsyncClient, channel: str, people: i
 async def until(condition: Callable[[], bool], what: object) -> None:
     """Poll until the condition holds. Other processes and directories offer no event to wait for."""
     try:
-        async with asyncio.timeout(START_TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while not condition():  # noqa: ASYNC110 - see above
                 await asyncio.sleep(0.02)
     except TimeoutError:
-        raise AssertionError(f"waited {START_TIMEOUT_S} s in vain for {what}") from None
+        raise AssertionError(f"waited {HANG_TIMEOUT_S} s in vain for {what}") from None

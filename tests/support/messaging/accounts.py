@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from tests.support.clock import within
 from tests.support.console.browsing import running_console
 from tests.support.messaging.microsoft import FakeTokenEndpoint, running_token_endpoint
 from tests.support.notification.harness import NoPoster
@@ -90,7 +91,7 @@ class MailAccountHarness:
 
 async def until(condition) -> None:
     """Wait until a function or coroutine function returns something true."""
-    async with asyncio.timeout(20):
+    async with within(20):
         while not (await result if asyncio.iscoroutine(result := condition()) else result):  # noqa: ASYNC110 - polls
             await asyncio.sleep(5 * POLL_S)
 

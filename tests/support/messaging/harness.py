@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Any
 
+from tests.support.clock import within
 from tests.support.notification.mails import parse_mail
 from tests.support.platform import POLL_S, order_body, running_platform
 from veltrix.adapters.memory import MemoryMailbox
@@ -77,7 +78,7 @@ class MessageHarness:
 
     async def until(self, condition: Callable[[], Awaitable[bool]]) -> None:
         """Poll until the condition holds."""
-        async with asyncio.timeout(30):
+        async with within(30):
             while not await condition():  # noqa: ASYNC110 - there is no event to await
                 await asyncio.sleep(POLL_S)
 

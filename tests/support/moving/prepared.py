@@ -12,12 +12,11 @@ from pathlib import Path
 
 import asyncpg
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import PostgresServer
 from tests.support.processes import Process, veltrix
 from veltrix.app.prepare import prepare
 from veltrix.config import Config, load
-
-WAIT_S = 60.0
 
 
 @dataclass
@@ -93,7 +92,7 @@ port = 0
     async def veltrix(self, *arguments: str) -> tuple[int, str, str]:
         """Run `veltrix ARGUMENTS --config …`, and return its exit code, stdout and stderr."""
         process = await veltrix(*arguments, "--config", str(self.file), env=_environment())
-        out, err = await asyncio.wait_for(process.communicate(), WAIT_S)
+        out, err = await asyncio.wait_for(process.communicate(), HANG_TIMEOUT_S)
         assert process.returncode is not None
         return process.returncode, out.decode(), err.decode()
 
@@ -110,7 +109,7 @@ port = 0
         process = await veltrix("run", kind, "--config", str(self.file), env=env, merge_stderr=True)
         ready: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         self.running.append((process, asyncio.create_task(_read(process, ready))))
-        return await asyncio.wait_for(ready, WAIT_S)
+        return await asyncio.wait_for(ready, HANG_TIMEOUT_S)
 
     async def stop(self) -> None:
         """Stop all services gracefully."""
@@ -118,7 +117,7 @@ port = 0
             if process.returncode is None:
                 process.terminate()
         for process, reading in self.running:
-            await asyncio.wait_for(process.wait(), WAIT_S)
+            await asyncio.wait_for(process.wait(), HANG_TIMEOUT_S)
             await reading
         self.running.clear()
 

@@ -16,7 +16,7 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
     ExportTraceServiceResponse,
 )
 
-TIMEOUT_S = 30.0
+from tests.support.clock import HANG_TIMEOUT_S
 
 
 @dataclass(frozen=True)
@@ -59,7 +59,7 @@ class Collector:
 
     def until(self, condition: Callable[[Sequence[ReceivedSpan]], bool]) -> list[ReceivedSpan]:
         """Wait until the spans satisfy the condition, and return them."""
-        deadline_s = time.monotonic() + TIMEOUT_S
+        deadline_s = time.monotonic() + HANG_TIMEOUT_S
         with self._spans_arrived:
             while not condition(self.spans):
                 left_s = deadline_s - time.monotonic()

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import answers_http, free_port, running, unavailable
 from tests.support.observability.alerting.cases import metrics_of
 from tests.support.paths import ROOT
@@ -185,7 +186,9 @@ def prometheus(
         yield Prometheus(f"http://{address}")
 
 
-def until(condition: Callable[[], object], what: Callable[[], str], timeout_s: float = 90.0) -> None:
+def until(
+    condition: Callable[[], object], what: Callable[[], str], timeout_s: float = HANG_TIMEOUT_S
+) -> None:
     """Poll until the condition holds, because Prometheus does not signal a scrape."""
     deadline_s = time.monotonic() + timeout_s
     while not condition():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
+from tests.support.clock import within
 from tests.support.platform import POLL_S, order_body
 
 PAID = {
@@ -17,7 +18,7 @@ async def run_bulk_job(platform, job):
     """Start a job, and return its final state and its report rows."""
     path = f"/v1/jobs/{job['id']}"
     await platform.organizer.post(f"{path}/begin")
-    async with asyncio.timeout(30):
+    async with within(30):
         state = (await platform.organizer.get(path)).json()
         while state["ended_at"] is None:
             await asyncio.sleep(POLL_S)

@@ -6,6 +6,7 @@ An order is "held" while it awaits payment. Its "link" is the secret token with 
 import asyncio
 from contextlib import asynccontextmanager
 
+from tests.support.clock import within
 from tests.support.platform import POLL_S, new_idempotency_key, order_body, running_platform
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -51,7 +52,7 @@ async def fetch_status(platform, registration):
 
 async def eventually(poll):
     """Call `poll` until it returns a truthy value, and return that value."""
-    async with asyncio.timeout(20):
+    async with within(20):
         while not (value := await poll()):  # noqa: ASYNC110 - requests have no event to wait for
             await asyncio.sleep(POLL_S)
     return value

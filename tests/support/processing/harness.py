@@ -14,6 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from tests.support.clock import within
 from tests.support.domain.partition import Partition
 from tests.support.manual_clock import ManualClock
 from veltrix.adapters.memory import (
@@ -52,7 +53,7 @@ class RecordingMetrics(NullMetrics):
 
     async def until(self, condition: Callable[[], bool]) -> None:
         """Wait until the condition holds, checking it after each metric call."""
-        async with asyncio.timeout(WAIT_TIMEOUT_S):
+        async with within(WAIT_TIMEOUT_S):
             while not condition():
                 self.updated.clear()
                 await self.updated.wait()
@@ -238,7 +239,7 @@ class ProcessingHarness:
 
     async def poll_until_decided(self, upto: int, partition: int = 0) -> None:
         """Poll the ledger until the offset is decided, for owners that may die before reporting it."""
-        async with asyncio.timeout(WAIT_TIMEOUT_S):
+        async with within(WAIT_TIMEOUT_S):
             while await self.next_offset(partition) <= upto:
                 self.metrics.updated.clear()
                 with suppress(TimeoutError):

@@ -244,6 +244,25 @@ def short_test_name_findings(source: str) -> Iterator[str]:
             yield f"{node.lineno}: {node.name} does not name a situation and the expected result"
 
 
+_ELAPSED = re.compile(r"(?<![\w.])(time\.)?(monotonic|perf_counter|process_time|thread_time)(_ns)?\(\) - ")
+
+
+def time_limit_findings(source: str) -> Iterator[str]:
+    """Find assertions that elapsed real time or CPU time is below a limit, directly or through a variable."""
+    if not _ELAPSED.search(source):
+        return
+    durations = {
+        ast.unparse(node.targets[0])
+        for node in nodes_of(source)
+        if isinstance(node, ast.Assign) and _ELAPSED.match(ast.unparse(node.value))
+    }
+    for node in nodes_of(source):
+        match node:
+            case ast.Assert(test=ast.Compare(left=left, ops=[ast.Lt() | ast.LtE()])):
+                if ast.unparse(left) in durations or _ELAPSED.match(ast.unparse(left)):
+                    yield f"{node.lineno}: an upper limit on time; count work with tests/support/work.py"
+
+
 EXEMPTION = re.compile(r"(ruff:\s*)?noqa\b(:\s*[A-Z]+\d+([,\s]+[A-Z]+\d+)*)?|type:\s*ignore(\[[^\]]*\])?")
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 
+from tests.support.clock import within
 from tests.support.platform import Platform
 from veltrix.encoding.wire import decode_command
 from veltrix.schemas.personal_data import decrypt_payloads
@@ -38,7 +39,7 @@ async def erase(platform: Platform, event: str, email: str) -> None:
     assert response.status_code == 200, response.text
     offset = response.json()["decision"]["offset"]
     ledger_position = None  # stays None until the ledger (the database of decisions) has the partition
-    async with asyncio.timeout(30):
+    async with within(30):
         while ledger_position is None or not await are_keys_destroyed(platform, offset):
             ledger_position = await platform.ledger.head(PARTITION)
             await asyncio.sleep(0)

@@ -3,7 +3,7 @@
 import asyncio
 from datetime import timedelta
 
-from tests.support.clock import wall_clock
+from tests.support.clock import wall_clock, within
 from tests.support.platform import POLL_S
 from tests.support.processing.keys import wait_for_relay
 
@@ -19,7 +19,7 @@ async def advance_past_event(platform, days):
 async def wait_for_event_jobs(platform, event):
     """Wait until the event has jobs and all have ended, and return them."""
     jobs = []
-    async with asyncio.timeout(30):
+    async with within(30):
         while not jobs or not all(job["ended_at"] for job in jobs):
             await asyncio.sleep(POLL_S)
             jobs = (await platform.organizer.get("/v1/jobs", params={"event": event})).json()["items"]

@@ -6,6 +6,7 @@ import asyncio
 import json
 from typing import Any
 
+from tests.support.clock import within
 from tests.support.platform import Platform
 
 
@@ -60,7 +61,7 @@ class StreamClient:
 
     async def until(self, condition):
         """Wait until the condition holds, checking it whenever data arrives."""
-        async with asyncio.timeout(30):
+        async with within(30):
             while not condition():
                 self.data_arrived.clear()
                 await self.data_arrived.wait()

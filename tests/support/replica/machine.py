@@ -15,7 +15,8 @@ from typing import Any
 
 import psutil
 
-from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, key_of, person
+from tests.support.clock import HANG_TIMEOUT_S
+from tests.support.e2e.running import ServerProcess, key_of, person
 from tests.support.replica.advice import follow_advice
 
 
@@ -38,7 +39,7 @@ class Machine(ServerProcess):
         """Wait until the replica has everything up to now."""
         now_s = time.time()
         while self.replica_status["synced_ms"] < now_s * 1000:
-            assert time.time() < now_s + START_TIMEOUT_S, self.replica_status
+            assert time.time() < now_s + HANG_TIMEOUT_S, self.replica_status
             await asyncio.sleep(0.1)
 
     async def crash_and_wipe(self) -> float:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 
-from tests.support.clock import wall_clock
+from tests.support.clock import wall_clock, within
 from tests.support.platform import POLL_S
 from veltrix.domain.events.local_times import instant_ms
 
@@ -28,7 +28,7 @@ async def create_weekly_series(platform, **changes):
 
 async def wait_for_series(platform, series):
     """Wait until all dates of a series have an event and its jobs have ended."""
-    async with asyncio.timeout(30):
+    async with within(30):
         while True:
             state = (await platform.organizer.get(f"/v1/series/{series}")).json()
             jobs = (await platform.organizer.get("/v1/jobs")).json()["items"]

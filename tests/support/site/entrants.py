@@ -6,7 +6,7 @@ import asyncio
 from datetime import UTC, datetime
 from typing import Any
 
-from tests.support.clock import wall_clock
+from tests.support.clock import wall_clock, within
 from tests.support.platform import POLL_S, Platform, new_idempotency_key, order_body
 
 HOUR_MS = 3_600_000
@@ -52,6 +52,6 @@ async def pass_time(platform: Platform, event: str, until: str) -> None:
     )
     assert response.is_success, response.text
     cache = platform.service.foundation.event_cache
-    async with asyncio.timeout(60):
+    async with within(60):
         while not getattr((await cache.find(event)).event.draw, until, None):  # noqa: ASYNC110 - polls
             await asyncio.sleep(POLL_S)

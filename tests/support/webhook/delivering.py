@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
+from tests.support.clock import within
 from tests.support.notification.harness import ORGANIZER, NotificationHarness, SeededRandomBytes, settings
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook import WebhookPoster
@@ -119,7 +120,7 @@ class DeliveryHarness:
 
     async def until(self, condition: Any) -> None:
         """Let time pass, an hour at a step, until the condition holds."""
-        async with asyncio.timeout(TIMEOUT_S):
+        async with within(TIMEOUT_S):
             while not await condition():
                 if not self.idle:
                     await asyncio.sleep(PAUSE_S)  # attempts end without a signal, and some take seconds

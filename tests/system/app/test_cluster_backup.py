@@ -6,9 +6,10 @@ from dataclasses import replace
 import httpx
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.running import open_event
 from tests.support.conformance.own_postgres import own_postgres
-from tests.support.moving.prepared import WAIT_S, temporary_cluster
+from tests.support.moving.prepared import temporary_cluster
 from veltrix.domain import limits
 from veltrix.ops.preflight.problems import examine_problems
 
@@ -30,7 +31,7 @@ async def archive_with(cluster, command, expected):
     """
     await cluster.sql(f"ALTER SYSTEM SET archive_command = '{command}'")
     await cluster.sql("SELECT pg_reload_conf()")
-    async with asyncio.timeout(WAIT_S):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         while list(await problems(cluster.config)) != expected:
             await cluster.sql("SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()")
             await asyncio.sleep(0.5)
@@ -44,7 +45,7 @@ async def test_a_missing_or_old_backup_is_reported(cluster):
     await cluster.sql(f"UPDATE ledger.events SET created_ms = created_ms - {3 * limits.DAY_MS}")
     assert "no base backup" in (await problems(cluster.config))["backup_old"]
     url = await cluster.run("registration")
-    async with httpx.AsyncClient(trust_env=False) as client, asyncio.timeout(WAIT_S):
+    async with httpx.AsyncClient(trust_env=False) as client, asyncio.timeout(HANG_TIMEOUT_S):
         while "no base backup" not in (await client.get(f"{url}/readyz")).text:  # noqa: ASYNC110 - no signal
             await asyncio.sleep(0.1)
     managed = replace(cluster.config.postgres, monitor_backup=False)

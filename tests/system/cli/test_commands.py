@@ -10,6 +10,7 @@ import sys
 import pytest
 
 from tests.support.cli.console import environment, veltrix
+from tests.support.clock import HANG_TIMEOUT_S
 from veltrix import __version__
 
 
@@ -42,7 +43,7 @@ def on_terminal(home, *arguments, **variables):
             break
         text += chunk
     os.close(master_fd)
-    process.wait(timeout=60)
+    process.wait(timeout=HANG_TIMEOUT_S)
     return text.decode()
 
 
@@ -52,7 +53,7 @@ def test_closed_output_pipe_causes_no_error(tmp_path):
         env=environment(tmp_path),
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=HANG_TIMEOUT_S,
         check=False,
     )
     assert result.stdout == "# Configuration\n"
@@ -85,7 +86,7 @@ sys.exit(app.run())
         env=environment(tmp_path),
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=HANG_TIMEOUT_S,
         check=False,
     )
     assert result.returncode == 4
@@ -111,7 +112,11 @@ run()
 sys.exit({module!r} in sys.modules)
 """
     result = subprocess.run(
-        [sys.executable, "-c", code], env=environment(tmp_path), capture_output=True, timeout=60, check=False
+        [sys.executable, "-c", code],
+        env=environment(tmp_path),
+        capture_output=True,
+        timeout=HANG_TIMEOUT_S,
+        check=False,
     )
     assert result.returncode == 0
 
@@ -120,7 +125,11 @@ def test_importing_the_embedded_app_does_not_import_the_http_service(tmp_path):
     """Only the HTTP processes need that module, and skipping it makes `veltrix serve` start faster."""
     code = "import sys, veltrix.app.embedded; sys.exit('veltrix.server.service' in sys.modules)"
     result = subprocess.run(
-        [sys.executable, "-c", code], env=environment(tmp_path), capture_output=True, timeout=60, check=False
+        [sys.executable, "-c", code],
+        env=environment(tmp_path),
+        capture_output=True,
+        timeout=HANG_TIMEOUT_S,
+        check=False,
     )
     assert result.returncode == 0, result.stderr
 

@@ -14,8 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cli.console import environment, veltrix
-
-TIMEOUT_S = 60
+from tests.support.clock import HANG_TIMEOUT_S
 
 
 class ServeProcess:
@@ -47,7 +46,7 @@ class ServeProcess:
     def stop(self, signal_number=signal.SIGTERM):
         """Send a signal, and return the exit code and standard output."""
         self.process.send_signal(signal_number)
-        out, errors = self.process.communicate(timeout=TIMEOUT_S)
+        out, errors = self.process.communicate(timeout=HANG_TIMEOUT_S)
         self.log += [json.loads(line) for line in errors.splitlines()]
         return self.process.returncode, out
 
@@ -72,7 +71,7 @@ def start_server(tmp_path):
 @pytest.mark.alike  # only the first case runs without --full
 def test_serve_without_a_terminal_prints_only_json_logs(start_server, number):
     platform = start_server()
-    with urllib.request.urlopen(f"{platform.url}/livez", timeout=TIMEOUT_S) as response:
+    with urllib.request.urlopen(f"{platform.url}/livez", timeout=HANG_TIMEOUT_S) as response:
         assert response.status == 200
     link = platform.wait_for_log("sign_in_link")["url"]
     code, out = platform.stop(number)
@@ -84,19 +83,19 @@ def test_serve_without_a_terminal_prints_only_json_logs(start_server, number):
 
 def test_metrics_are_served_as_prometheus_text_and_openmetrics(start_server):
     platform = start_server()
-    with urllib.request.urlopen(f"{platform.url}/metrics", timeout=TIMEOUT_S) as response:
+    with urllib.request.urlopen(f"{platform.url}/metrics", timeout=HANG_TIMEOUT_S) as response:
         assert response.headers["content-type"].startswith("text/plain")
         assert b"veltrix_terms_held 1.0\n" in response.read()
     request = urllib.request.Request(
         f"{platform.url}/metrics", headers={"accept": "application/openmetrics-text;version=1.0.0"}
     )
-    with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
+    with urllib.request.urlopen(request, timeout=HANG_TIMEOUT_S) as response:
         assert response.headers["content-type"].startswith("application/openmetrics-text")
 
 
 def test_metrics_show_usage_and_limit_of_every_bounded_resource(start_server):
     platform = start_server(VELTRIX_TRACING_ENDPOINT="http://127.0.0.1:9")
-    with urllib.request.urlopen(f"{platform.url}/metrics", timeout=TIMEOUT_S) as response:
+    with urllib.request.urlopen(f"{platform.url}/metrics", timeout=HANG_TIMEOUT_S) as response:
         page = response.read().decode()
     registration = {
         "connections",
@@ -144,7 +143,7 @@ def test_serve_on_a_terminal_prints_a_banner_and_stops_on_ctrl_c(tmp_path):
         except OSError:  # Linux raises EIO once the other end is closed
             break
     os.close(master_fd)
-    assert process.wait(timeout=TIMEOUT_S) == 0
+    assert process.wait(timeout=HANG_TIMEOUT_S) == 0
     page = re.sub(r"\x1b\[\d*m", "", text.decode())
     url = re.search(r"Pages +(http://127\.0\.0\.1:\d+)\r\n", page)
     assert url is not None, page
@@ -192,7 +191,7 @@ def test_key_create_and_audit_work_while_the_platform_runs(run_in_process, start
     request = urllib.request.Request(
         f"{platform.url}/v1/events", headers={"authorization": f"Bearer {created['key']}"}
     )
-    with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
+    with urllib.request.urlopen(request, timeout=HANG_TIMEOUT_S) as response:
         assert json.load(response)["items"] == []
     audited = run_in_process("audit", "--json")
     assert audited.returncode == 0, audited.stderr
@@ -231,6 +230,6 @@ run_until_signal(platform(), lambda second: print("stopping", second, flush=True
         while expected is not None and process.stdout.readline() != f"{expected}\n":
             pass
         process.send_signal(signal_number)
-    out, _ = process.communicate(timeout=TIMEOUT_S)
+    out, _ = process.communicate(timeout=HANG_TIMEOUT_S)
     assert process.returncode == 130
     assert out.endswith("stopping True\n")

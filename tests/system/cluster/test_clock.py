@@ -13,8 +13,8 @@ from pathlib import Path
 import httpx
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.running import (
-    START_TIMEOUT_S,
     Cluster,
     Process,
     assert_audit_passes,
@@ -42,7 +42,7 @@ async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Clust
     await cluster.start("registration", "processing", "notification")
     [ticker] = await cluster.start("ticker", **wrong_clock(behind))
     [registration] = await cluster.start("registration", **wrong_clock(ahead))
-    async with asyncio.timeout(START_TIMEOUT_S):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         for process, direction in ((ticker, "behind"), (registration, "ahead of")):
             while f"86,400 s {direction} most others" not in await read_readiness(process):  # noqa: ASYNC110 - polling
                 await asyncio.sleep(0.1)  # another process can only be polled
@@ -55,7 +55,7 @@ async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Clust
         assert response.status_code == 201, response.text
     headers = {"authorization": f"Bearer {key}"}
     async with (
-        asyncio.timeout(START_TIMEOUT_S),
+        asyncio.timeout(HANG_TIMEOUT_S),
         httpx.AsyncClient(base_url=registration.base_url, headers=headers, trust_env=False) as client,
     ):
         statuses: list[str] = []

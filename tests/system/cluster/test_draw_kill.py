@@ -12,7 +12,8 @@ import signal
 
 import pytest
 
-from tests.support.cluster.running import START_TIMEOUT_S, open_event
+from tests.support.clock import HANG_TIMEOUT_S
+from tests.support.cluster.running import open_event
 from tests.support.drand import drand_double
 from tests.support.e2e.draws import (
     ENTRANTS,
@@ -46,7 +47,7 @@ async def test_successor_finishes_an_interrupted_draw_according_to_its_proof(clu
 
         (registration,) = await cluster.start("registration", **drand.settings)
         entrants.url, drand.late_ms = registration.base_url, 0
-        assert await asyncio.wait_for(owner.process.wait(), START_TIMEOUT_S) == -signal.SIGKILL
+        assert await asyncio.wait_for(owner.process.wait(), HANG_TIMEOUT_S) == -signal.SIGKILL
         async with cluster.connect() as ledger:
             undecided = await ledger.fetch("SELECT id FROM ledger.registrations WHERE status = 'entered'")
         assert 0 < len(undecided) < ENTRANTS

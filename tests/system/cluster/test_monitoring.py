@@ -93,7 +93,6 @@ def wait_for_alert(prometheus: Prometheus, alert: str) -> None:
     until(
         lambda: prometheus.alert(alert) in ("pending", "firing"),
         lambda: f"{alert}: {prometheus.targets()}",
-        timeout_s=60,
     )
 
 
@@ -120,7 +119,6 @@ def test_prometheus_answers_dashboard_queries_and_alerts_on_killed_processes(
                 and not prometheus.query_problems(RATE_WINDOW_S)
             ),
             lambda: "\n".join([str(prometheus.targets()), *prometheus.query_problems(RATE_WINDOW_S)]),
-            timeout_s=180,
         )
         assert prometheus.failing_rules() == {}
         assert set(prometheus.missing_metrics(METRIC_GROUPS)) <= ABSENT_METRICS

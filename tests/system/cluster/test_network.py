@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import unavailable
 from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.cluster.network import (
@@ -24,11 +25,12 @@ from veltrix.lab.cluster.tools import Tools
 
 needs_hosts = pytest.mark.usefixtures("_require_network_namespaces")
 UDP_RECEIVER = """
-import socket
+import socket, sys
 receiver = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 receiver.bind(("0.0.0.0", 7007))
 print("listening", flush=True)
-receiver.settimeout(1.5)
+sys.stdin.read()  # ends when the sender has ended
+receiver.settimeout(1)
 try:
     print(receiver.recv(64).decode())
 except TimeoutError:
@@ -74,13 +76,14 @@ def can_reach(network: Network, source: str, target: str) -> bool:
     address = next(host.address for host in network.plan.hosts if host.name == target)
     receiver = subprocess.Popen(
         network.command_on_host(target, [sys.executable, "-c", UDP_RECEIVER]),
+        stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
     )
     assert receiver.stdout is not None
     assert receiver.stdout.readline() == "listening\n"
     subprocess.run(network.command_on_host(source, [sys.executable, "-c", UDP_SENDER, address]), check=True)
-    output, _ = receiver.communicate(timeout=10)
+    output, _ = receiver.communicate(timeout=HANG_TIMEOUT_S)
     return output == "hello\n"
 
 
@@ -120,7 +123,7 @@ def test_delay_slows_both_directions_without_losing_data(tmp_path: Path):
             assert byte_counter.stdout is not None
             assert byte_counter.stdout.readline() == "listening\n"
             start_s = time.monotonic()
-            with socket.create_connection((address, 7008), timeout=10) as connection:
+            with socket.create_connection((address, 7008), timeout=HANG_TIMEOUT_S) as connection:
                 assert time.monotonic() - start_s >= 0.3
                 connection.sendall(bytes(1_000_000))
                 connection.shutdown(socket.SHUT_WR)

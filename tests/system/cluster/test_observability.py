@@ -113,12 +113,11 @@ def test_tools_trace_a_registration_and_report_killed_processes(
     until(  # the ticker's lease has to expire first
         lambda: ticker_state(config) == "ill",
         lambda: "the doctor does not report the dead ticker",
-        timeout_s=60,
     )
 
     console.run_json("kill", "etcd-1")
     log = console.directory / "logs" / "processing-1.log"
     expected_log = '"message":"engine_silent","engine":"etcd"'
-    until(lambda: expected_log in log.read_text(), log.read_text, timeout_s=60)
+    until(lambda: expected_log in log.read_text(), log.read_text)
     roles = {process["name"]: process["role"] for process in console.run_json("status", code=1)["processes"]}
     assert roles["processing-1"] == "not lease_held"

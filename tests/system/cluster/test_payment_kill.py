@@ -15,7 +15,8 @@ import psutil
 import pytest
 
 from tests.payment_doubles import stripe
-from tests.support.cluster.running import START_TIMEOUT_S, assert_audit_passes
+from tests.support.clock import HANG_TIMEOUT_S
+from tests.support.cluster.running import assert_audit_passes
 from tests.support.e2e.buyers import CREATE_REFUND, CREATE_SESSION, GET_SESSION, REFUND_MINOR, Buyer
 from tests.support.e2e.running import EVENT
 
@@ -112,7 +113,7 @@ async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
         double.notices.clear()  # the previous purchase's webhooks
         buyer.kill_server_at(request, step, later_s=0.0)
         payment = await buyer.buy(event, number)
-        async with asyncio.timeout(START_TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while buyer.kill_count < number:
                 assert not supervising.done(), supervising.exception()
                 await asyncio.sleep(0.1)

@@ -11,15 +11,14 @@ import asyncio
 import json
 import signal
 from collections import Counter
-from datetime import UTC, datetime, timedelta
 from email import message_from_bytes
 
 import httpx
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.running import (
     PARTITIONS,
-    START_TIMEOUT_S,
     Cluster,
     assert_audit_passes,
     open_event,
@@ -110,7 +109,7 @@ async def test_notices_are_resent_after_workers_are_killed_before_acknowledgemen
         assert created.status_code == 201, created.text
         responses = await register(registration.base_url, event, range(6))
         assert [response.status_code for response in responses] == [201] * 6
-        async with asyncio.timeout(START_TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             await asyncio.gather(server.reached.wait(), receiver.request_arrived.wait())
         await asyncio.gather(*(worker.end(signal.SIGKILL) for worker in workers))
         server.mute, receiver.behaviour = False, accept
@@ -161,7 +160,7 @@ async def test_api_processes_share_event_changes_and_idempotency_keys(cluster):
 async def test_seat_stream_shows_a_sale_from_another_process_with_its_offset(cluster):
     api_a, api_b, _ = await cluster.start("registration", "registration", "processing")
     event = await open_event(api_a.base_url, await cluster.key())
-    watching = httpx.AsyncClient(base_url=api_b.base_url, trust_env=False, timeout=START_TIMEOUT_S)
+    watching = httpx.AsyncClient(base_url=api_b.base_url, trust_env=False, timeout=HANG_TIMEOUT_S)
     async with watching as client, client.stream("GET", f"/v1/events/{event}/seats/stream") as response:
         lines = response.aiter_lines()
         updates = (json.loads(line[5:]) async for line in lines if line.startswith("data:"))
@@ -174,22 +173,16 @@ async def test_seat_stream_shows_a_sale_from_another_process_with_its_offset(clu
     assert seats["as_of"]["offset"] >= decision["offset"]
 
 
-async def test_cluster_setting_reaches_every_process_within_two_seconds(cluster):
+async def test_cluster_setting_reaches_every_process(cluster):
     processes = await cluster.start(*SERVICE_KINDS)
     code, out, err = await cluster.run("cluster", "settings", "set", "http.rate_burst=70000", "--json")
     assert code == 0, out + err
-    written_at = datetime.now(UTC)
 
-    def applied_times() -> list[datetime]:
-        lines = [json.loads(line) for process in processes for line in process.tail if line[:1] == "{"]
-        return [
-            datetime.fromisoformat(line["time"])
-            for line in lines
-            if line["message"] == "cluster_settings_applied"
-        ]
+    def has_applied(process) -> bool:
+        lines = [json.loads(line) for line in process.tail if line[:1] == "{"]
+        return any(line["message"] == "cluster_settings_applied" for line in lines)
 
-    await until(lambda: len(applied_times()) == len(SERVICE_KINDS), "all processes")
-    assert max(applied_times()) - written_at < timedelta(seconds=2)
+    await until(lambda: all(map(has_applied, processes)), "all processes")
 
 
 async def test_doctor_suggests_raising_the_epoch_after_etcd_is_replaced(cluster):

@@ -16,6 +16,7 @@ from dataclasses import replace
 import psutil
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance import tasks
 from tests.support.conformance.isolation_examples import LIMITS, content
 from tests.support.paths import ROOT
@@ -123,7 +124,7 @@ def test_a_warm_worker_is_reused_until_shutdown():
 
 async def test_idle_worker_exits_and_its_folder_is_removed(temp_folder):
     worker = await worker_pid(Processes(max_concurrent=1), replace(WARM_LIMITS, warm_s=0.01))
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         while any(temp_folder.iterdir()):  # noqa: ASYNC110 - another process ends
             await asyncio.sleep(POLL_S)
     assert not psutil.pid_exists(worker)

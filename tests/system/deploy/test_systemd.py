@@ -9,6 +9,7 @@ import sys
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.deploy.tools import DEPLOY
 from tests.support.engines import unavailable
 
@@ -64,6 +65,6 @@ async def test_service_notifies_systemd_when_it_is_ready(platform, tmp_path):
         await platform.stop()
         platform.settings["NOTIFY_SOCKET"] = str(tmp_path / "notify")
         await platform.start()
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             assert await asyncio.get_running_loop().sock_recv(manager, 100) == b"READY=1"
     assert "\nType=notify\n" in (DEPLOY / "systemd" / "veltrix.service").read_text()

@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.docs.examples import run_page_examples
 from tests.support.docs.webhooks import PAGE, example_source
 from tests.support.e2e.running import ServerProcess
@@ -54,7 +55,7 @@ async def test_webhook_examples_work_and_the_sample_receiver_verifies_both_pings
     url, printed = sample_receiver
     await run_page_examples(PAGE, platform, tmp_path, HOOK=url)
     verified = b""
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         while verified.count(b"veltrix.endpoint.ping.v1") < 2:
             line = await printed.readline()
             assert line, verified

@@ -14,7 +14,8 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, small_disk, until
+from tests.support.clock import HANG_TIMEOUT_S
+from tests.support.e2e.running import ServerProcess, small_disk, until
 
 DISK_MIB = 24
 
@@ -39,13 +40,13 @@ async def test_every_tool_names_the_full_disk(tmp_path: Path) -> None:
                 return response.status_code, response.json()
 
             async def wait_for_status(wanted: int) -> dict[str, Any]:
-                async with asyncio.timeout(START_TIMEOUT_S):
+                async with asyncio.timeout(HANG_TIMEOUT_S):
                     while (result := await health())[0] != wanted:  # noqa: ASYNC110 - another process sends no signal
                         await asyncio.sleep(0.25)
                 return result[1]
 
             document = await wait_for_status(200)
-            async with asyncio.timeout(START_TIMEOUT_S):
+            async with asyncio.timeout(HANG_TIMEOUT_S):
                 while "problems" not in document:  # the processes look at the disk every second
                     document = await wait_for_status(200)
             assert "is nearly full" in document["problems"][0]["problem"]

@@ -13,6 +13,7 @@ import time
 from contextlib import closing
 from pathlib import Path
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.drand import Fault, drand_double
 from tests.support.e2e.draws import (
     ENTRANTS,
@@ -21,7 +22,7 @@ from tests.support.e2e.draws import (
     Entrants,
     kill_during_draw_environment,
 )
-from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, wrong_clock
+from tests.support.e2e.running import ServerProcess, wrong_clock
 
 AHEAD_S = 40
 """How far the clock is set ahead after the first kill, so that the drand round is due."""
@@ -55,7 +56,7 @@ async def test_killed_draw_resumes_and_matches_its_proof(tmp_path: Path):
             platform.settings["VELTRIX_HTTP_PROCESSES"] = "0"
             await platform.start()
             drand.late_ms = 0
-            assert await asyncio.wait_for(platform.process.wait(), START_TIMEOUT_S) == -signal.SIGKILL
+            assert await asyncio.wait_for(platform.process.wait(), HANG_TIMEOUT_S) == -signal.SIGKILL
             with closing(sqlite3.connect(platform.directory / "ledger.db")) as ledger:
                 rows = ledger.execute("SELECT id FROM registrations WHERE status = 'entered'").fetchall()
             assert 0 < len(rows) < ENTRANTS

@@ -14,6 +14,7 @@ from pathlib import Path
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import ServerProcess, key_of, person, until
 from tests.support.replica.advice import follow_advice
 from veltrix.domain.commands import Envelope
@@ -215,7 +216,7 @@ async def test_erasure_leaves_no_trace_of_mails_exports_or_bounces(platform: Ser
             )
             return [notice["status"] for notice in response.json()["items"]]
 
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while await notice_statuses() != ["suppressed"]:  # noqa: ASYNC110 - polls another process
                 await asyncio.sleep(0.05)
         await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})

@@ -12,6 +12,7 @@ from contextlib import AsyncExitStack
 import psutil
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import ServerProcess, key_of, person, until
 from veltrix.domain import limits
 
@@ -63,7 +64,7 @@ async def test_http_processes_share_limits_and_metrics_and_are_replaced_when_kil
     assert await asyncio.gather(*map(register, range(PEOPLE))) == [201] * PEOPLE
     sender.kill()
     await until(lambda: len(platform.mails()) == PEOPLE, "the mails, from another process")
-    async with asyncio.timeout(90):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         await asyncio.gather(*streams)
         opened = await _streams_opened(platform, event, STREAMS_MAX + 1)
         while opened < STREAMS_MAX // 2:

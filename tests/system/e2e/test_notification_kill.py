@@ -12,7 +12,8 @@ from collections import Counter
 from email import message_from_bytes
 from pathlib import Path
 
-from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, key_of, person, wait_for_notices
+from tests.support.clock import HANG_TIMEOUT_S
+from tests.support.e2e.running import ServerProcess, key_of, person, wait_for_notices
 from tests.support.notification.mail_server import MailServer, certificate, serving
 from tests.support.webhook.receiver import accept, hang, running_receiver
 
@@ -58,7 +59,7 @@ async def test_duplicate_webhooks_do_not_exceed_unknown_attempts(tmp_path: Path)
             created = await client.post("/v1/endpoints", json=body)
             assert created.status_code == 201, created.text
         await register_people(platform, event)
-        async with asyncio.timeout(START_TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while len(receiver.ids) < PEOPLE // 2:
                 receiver.request_arrived.clear()
                 await receiver.request_arrived.wait()
@@ -101,7 +102,7 @@ async def test_duplicate_mails_do_not_exceed_unknown_attempts(tmp_path: Path):
         key = await platform.key()
         event = await platform.open_event(key)
         await register_people(platform, event)
-        async with asyncio.timeout(START_TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             await server.reached.wait()
         await platform.kill()
         received_before_kill = len(server.accepted)

@@ -13,6 +13,7 @@ from typing import Any
 import httpx
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import ServerProcess
 from tests.support.platforms import SharedPlatform
 from veltrix.domain import limits
@@ -99,7 +100,7 @@ async def test_each_job_runs_once_although_both_processes_poll_for_jobs(
         counts: dict[str, int] = state["counts"]
         return counts
 
-    async with asyncio.timeout(120):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         assert await asyncio.gather(*map(run_to_completion, jobs)) == [{"done": PEOPLE}] * 4
     (row,) = (
         await send_request(two_processes, key, "GET", f"/v1/events/{event}/registrations?q=p7@example.org")

@@ -11,7 +11,8 @@ from pathlib import Path
 
 import httpx
 
-from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, key_of, person
+from tests.support.clock import HANG_TIMEOUT_S
+from tests.support.e2e.running import ServerProcess, key_of, person
 
 OPEN_FILES_MAX = 300
 CLIENTS = 400
@@ -32,7 +33,7 @@ async def hold_connection(url: str, number: int) -> None:
 
 async def register_with_retry(url: str, event: str) -> int:
     """Retry a registration with the same idempotency key, and return the final status code."""
-    async with asyncio.timeout(START_TIMEOUT_S):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         while True:
             try:
                 async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=30) as client:

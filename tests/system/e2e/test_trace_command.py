@@ -11,12 +11,13 @@ import json
 from itertools import pairwise
 from typing import Any
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import ServerProcess, key_of, person, until
 
 
 async def read_trace(platform: ServerProcess, text: str) -> dict[str, Any]:
     """Return the trace as JSON, retrying until publication is recorded, which happens once a second."""
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         while True:
             code, out = await platform.run("trace", text, "--json")
             assert code == 0, out

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import ServerProcess, key_of, person
 from tests.support.observability.collector import Collector, ReceivedSpan, collecting
 
@@ -183,7 +184,7 @@ async def test_failing_collector_drops_spans_without_affecting_requests(
         event = await platform.open_event(await platform.key())
         for number in range(1, 4):
             await register(platform, number, event)
-        async with asyncio.timeout(30), platform.public() as http:
+        async with asyncio.timeout(HANG_TIMEOUT_S), platform.public() as http:
             while True:
                 page = (await http.get("/metrics")).text
                 if 'veltrix_spans_total{outcome="dropped"} 0.0' not in page:

@@ -77,7 +77,6 @@ def assert_reported_down(monitoring: Prometheus) -> None:
     until(
         lambda: monitoring.alert("VeltrixServiceGone") == "pending",
         lambda: str(monitoring.targets()),
-        timeout_s=30,
     )
     assert monitoring.targets() == {"veltrix-1": "down"}
 

@@ -16,6 +16,7 @@ from unittest.mock import AsyncMock, patch
 import httpx
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.on_postgres import execute
 from tests.support.drand import drand_double
 from tests.support.engines import PostgresServer
@@ -163,7 +164,7 @@ async def test_test_payments_that_a_release_booked_as_real_are_reversed(tmp_path
             async with served(config, decides=False) as connect:
                 assert await online_minor(connect) > 0
             clock.set(clock.now_ms() + 2 * 86_400_000)
-            async with served(config) as connect, asyncio.timeout(120):
+            async with served(config) as connect, asyncio.timeout(HANG_TIMEOUT_S):
                 while await online_minor(connect):  # noqa: ASYNC110 - requests have no event to wait for
                     await asyncio.sleep(2)
             await run_audit(config)

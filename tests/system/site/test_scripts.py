@@ -7,6 +7,7 @@ from collections import Counter
 from contextlib import asynccontextmanager
 
 from tests.support.browser import chromium
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import running
 from tests.support.platform import fast_settings, order_body, running_platform
 from tests.support.serving import served_app
@@ -97,7 +98,7 @@ class FlakyProxy:
                 if line.startswith(start) and line.endswith(end)
             )
 
-        async with asyncio.timeout(30), self._request_arrived:
+        async with asyncio.timeout(HANG_TIMEOUT_S), self._request_arrived:
             await self._request_arrived.wait_for(lambda: count_matches() >= times)
 
 

@@ -11,6 +11,7 @@ from typing import Any, cast
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from veltrix.adapters.etcd import rpc_pb2 as rpc
 from veltrix.adapters.etcd.client import EtcdClient
 from veltrix.adapters.etcd.follower import Follower
@@ -62,7 +63,7 @@ def test_cancelled_watch_triggers_new_login_only_for_auth_errors(reason: str, st
     follower = Follower(cast(EtcdClient, client), "/veltrix/", lambda _: None, lambda _: None)
     follower.start()
     try:
-        assert client.reported.wait(20)
+        assert client.reported.wait(HANG_TIMEOUT_S)
     finally:
         follower.close()
     assert client.login_is_stale is stale

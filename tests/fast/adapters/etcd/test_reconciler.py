@@ -12,6 +12,7 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Any, cast
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.platform import until
 from veltrix.adapters.etcd import rpc_pb2 as rpc
 from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, TxnResult
@@ -86,7 +87,7 @@ async def test_no_claim_is_granted_after_etcd_reset_until_keys_are_listed_again(
             reconciler.cache.apply_listing(Listing(tuple(store.keys.values()), store.revision, cluster_id=2))
             reconciler.has_listing = True
             reconciler.wake()
-        grant = await asyncio.wait_for(claim.future, 10)
+        grant = await asyncio.wait_for(claim.future, HANG_TIMEOUT_S)
         # The low revision makes the reset detectable: the term cannot pass for a recent one.
         assert grant.term.revision < LAST_SEEN_REVISION
     finally:

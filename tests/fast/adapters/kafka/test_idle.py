@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import free_port
 from veltrix.adapters.kafka import KafkaSettings, threads
 from veltrix.adapters.kafka.settings import consumer_config
@@ -28,7 +29,7 @@ async def test_a_consumer_without_partitions_is_polled(monkeypatch: pytest.Monke
         statistics.put_nowait,
     )
     try:
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             for _ in range(3):
                 assert not (await statistics.get()).brokers
         assert idle._disconnected_reports == 0

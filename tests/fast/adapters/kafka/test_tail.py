@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.wire.examples import FACTS
 from veltrix.adapters.kafka import KafkaSettings, published_facts
 from veltrix.adapters.kafka.published_facts import LastFactFinder
@@ -63,7 +64,7 @@ class _BlockingConsumer(_FakeConsumer):
 
     def poll(self, timeout: float) -> Any:
         self.polled.set()
-        assert self.released.wait(60)
+        assert self.released.wait(HANG_TIMEOUT_S)
         return super().poll(timeout)
 
 

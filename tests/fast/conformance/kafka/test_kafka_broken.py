@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.on_kafka import settings_for
 from tests.support.engines import free_port
 from veltrix.adapters.kafka import KafkaLog, inspect_topics, prepare_topics
@@ -17,7 +18,7 @@ pytestmark = pytest.mark.timeout(300)  # a broker starts in 4 s, or in 30 on a l
 
 async def test_unreachable_broker_raises_unavailable_that_names_the_setting(tmp_path: Path):
     settings = settings_for(tmp_path, f"127.0.0.1:{free_port()}")
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         results = await asyncio.gather(
             KafkaLog.open(settings),
             inspect_topics(settings),

@@ -22,6 +22,7 @@ from typing import Any
 import pytest
 
 from tests.support import paths
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.adapters import Closable
 from tests.support.conformance.batches import ledger_rows, new_partition_owner
 from tests.support.conformance.notice_examples import notice
@@ -55,7 +56,6 @@ from veltrix.ports.notification.notices import NoticeStatus, PlannedNotices
 
 STORES: list[Any] = [SqliteLog, SqliteLedger, SqliteNotices, SqliteVault, AccessFile, SqliteCoordinator]
 for_each_store = pytest.mark.parametrize("store", STORES, ids=lambda store: store.__name__)
-DEADLINE_S = 20.0
 
 
 @pytest.fixture
@@ -86,14 +86,14 @@ class CommitGate:
         def gated_run(self_: Writer, statement: str, values: Sequence[object] = ()) -> PortError | None:
             self.commits += 1
             loop.call_soon_threadsafe(self._reached.set)
-            assert self.opened.wait(DEADLINE_S)
+            assert self.opened.wait(HANG_TIMEOUT_S)
             return run(self_, statement, values)
 
         monkeypatch.setattr(Writer, "_run", gated_run)
 
     async def reached(self) -> None:
         """Wait until a commit is blocked at the gate."""
-        async with asyncio.timeout(DEADLINE_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             await self._reached.wait()
         self._reached.clear()
 
@@ -201,7 +201,7 @@ async def test_stores_default_to_wal_and_full_sync(store: Any, tmp_path: Path):
 async def test_an_append_is_acknowledged_after_its_commit(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
     """While COMMIT has not returned, nothing is acknowledged and nothing can be read."""
     gate = CommitGate(monkeypatch)
-    reading = asyncio.create_task(log.read(partition=0, offset=0, max_records=10, wait_s=DEADLINE_S))
+    reading = asyncio.create_task(log.read(partition=0, offset=0, max_records=10, wait_s=HANG_TIMEOUT_S))
     appending = asyncio.create_task(log.append(0, Record(b"one")))
     await gate.reached()
     assert not appending.done()

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import time
 import weakref
 from contextlib import suppress
 from random import Random
 
 import pytest
 
+from tests.support.work import lines_at_most
 from veltrix.lab.simulator.loop import SimulatedLoop, Stalled
 
 DAY_S = 86_400.0
@@ -65,9 +65,8 @@ def test_callbacks_of_one_host_run_in_scheduling_order(loop: SimulatedLoop):
 
 
 def test_sleeping_advances_virtual_time_without_waiting(loop: SimulatedLoop):
-    began_s = time.process_time()
-    loop.run(asyncio.sleep(DAY_S - 1))
-    assert time.process_time() - began_s < 1
+    with lines_at_most(1_000):
+        loop.run(asyncio.sleep(DAY_S - 1))
     assert loop.time() == DAY_S - 1
 
 

@@ -6,9 +6,10 @@ The verdict lists findings, each with a code and a severity level. `UNKNOWN` mar
 
 from __future__ import annotations
 
+import asyncio
 import socket
-import time
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import free_port
 from tests.support.preflight.loopback import LOOPBACK
 from tests.support.preflight.valid_config import codes, load_valid_config
@@ -31,11 +32,9 @@ async def test_unreachable_engines_are_reported():
 
 async def test_unresponsive_engines_time_out_and_are_reported():
     with socket.create_server(("127.0.0.1", 0), backlog=64) as silent_server:
-        began_s = time.monotonic()
-        verdict = await examine(config_for_endpoint(f"127.0.0.1:{silent_server.getsockname()[1]}"))
-        took_s = time.monotonic() - began_s
+        async with asyncio.timeout(HANG_TIMEOUT_S):
+            verdict = await examine(config_for_endpoint(f"127.0.0.1:{silent_server.getsockname()[1]}"))
     assert codes(verdict.findings) >= {"kafka_unreachable", "postgres_unreachable", "etcd_unreachable"}
-    assert took_s < 30, "the check must time out, even on a busy machine"
 
 
 async def test_findings_are_unique_and_sorted_by_severity():

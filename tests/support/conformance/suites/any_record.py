@@ -17,9 +17,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.support.clock import within
 from tests.support.conformance.adapters import LEDGERS, LedgerAdapter
 from tests.support.conformance.any_record import letters
 from tests.support.domain.partition import ORGANIZER, Partition, dummy_payload, event_spec
@@ -172,7 +173,7 @@ async def process_and_verify(ledger: LedgerAdapter, clock: ManualClock, records:
     processor = Processor(0, grant, log, ledger, MemoryReplies(), relay, clock, metrics)
     running = asyncio.create_task(processor.run())
     all_decided = asyncio.create_task(metrics.all_decided.wait())
-    async with asyncio.timeout(60):
+    async with within(60):
         await asyncio.wait({running, all_decided}, return_when=asyncio.FIRST_COMPLETED)
         all_decided.cancel()
         processor.stop()
@@ -203,7 +204,6 @@ def short_reads() -> Iterator[None]:
         yield
 
 
-@settings(suppress_health_check=[HealthCheck.too_slow])
 @given(rules=st.sampled_from(sorted(RULES)), data=st.data())
 def test_records_with_arbitrary_field_values_are_decided(
     open_ledger: Opener, rules: int, data: st.DataObject

@@ -14,7 +14,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.support.conformance.adapters import LEDGERS, LedgerAdapter
@@ -121,7 +121,7 @@ def open_other(request) -> Callable[..., Awaitable[LedgerAdapter]]:
     return partial(entry.open, **entry.options(request), **NO_SYNC_OPTIONS.get(request.param, {}))
 
 
-@settings(max_examples=settings().max_examples // 2, suppress_health_check=[HealthCheck.too_slow])
+@settings(max_examples=settings().max_examples // 2)
 @given(
     random=st.randoms(use_true_random=False),
     length=st.integers(20, 120),

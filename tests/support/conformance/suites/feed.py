@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
+from tests.support.clock import within
 from tests.support.conformance.feed_examples import Listener, fact, reply, take
 from veltrix.adapters.memory import MemoryFeed, MemoryReplies
 from veltrix.ports.feed import Feed, Replies, Reply
@@ -108,7 +109,7 @@ async def test_sending_replies_to_bad_address_or_failing_listener_does_not_raise
 
     replies.listen(fail)
     replies.send(replies.address, [reply(1)])
-    async with asyncio.timeout(10):
+    async with within(10):
         await failed.wait()
     listener = Listener()
     replies.listen(listener)

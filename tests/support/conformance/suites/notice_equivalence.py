@@ -16,7 +16,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.conformance.adapters import DELIVERIES, NoticeStoreAdapter
@@ -273,7 +273,6 @@ def open_other(request) -> Callable[..., Awaitable[NoticeStoreAdapter]]:
     return partial(entry.open, **entry.options(request), **NO_SYNC_OPTIONS.get(request.param, {}))
 
 
-@settings(suppress_health_check=[HealthCheck.too_slow])
 @given(random=st.randoms(use_true_random=False), ordered=st.booleans(), length=st.integers(5, 60))
 def test_notice_store_matches_memory_store_after_every_random_operation(
     open_other: Callable[..., Awaitable[NoticeStoreAdapter]], random: Random, ordered: bool, length: int

@@ -17,6 +17,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.batches import PartitionOwner, new_partition_owner
 from tests.support.conformance.on_postgres import open_pool, settings_of
 from tests.support.conformance.postgres_faults import superuser
@@ -277,7 +278,7 @@ async def test_closing_sqlite_samples_waits_for_a_cancelled_read(tmp_path: Path)
 
     def look(connection: sqlite3.Connection) -> None:
         begun.set()
-        may_end.wait(10)
+        may_end.wait(HANG_TIMEOUT_S)
         connection.execute("SELECT count(*) FROM pools").fetchone()
         ended.set()
 
@@ -317,7 +318,7 @@ async def test_second_checker_waits_until_the_first_stops(checked_ledger: Checke
     assert cluster.owners["checker"].owner == coordinators[0].member
     assert not running.is_set()
     tasks[0].cancel()
-    await asyncio.wait_for(running.wait(), 10)
+    await asyncio.wait_for(running.wait(), HANG_TIMEOUT_S)
     assert cluster.owners["checker"].term > Term(epoch=1, revision=1)
     tasks[1].cancel()
     await asyncio.gather(*tasks, return_exceptions=True)

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.support.clock import within
 from tests.support.conformance.adapters import AdapterUnderTest
 from veltrix.domain import limits
 from veltrix.ports.errors import Rejected
@@ -68,7 +69,7 @@ async def test_watch_yields_each_settings_version_until_closed(
     for version in range(1, 4):
         document = replace(FIRST, version=version)
         await cluster_settings.adapter.set(document)
-        async with asyncio.timeout(2.0):
+        async with within(2.0):
             assert await anext(watch) == document
     ending = asyncio.ensure_future(anext(watch))
     await asyncio.sleep(0)

@@ -12,6 +12,7 @@ from collections import Counter
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.webhook import receiver as behaviours
 from tests.support.webhook.delivering import delivering
 from tests.support.webhook.scenes import (
@@ -127,7 +128,7 @@ async def test_a_replay_sends_the_same_id_again(stores):
         replayed_id = deliveries[2].notice.id
         receiver.request_arrived.clear()
         await harness.action(AdminActionKind.REPLAY, wanted=NoticeFilter(ids=(replayed_id,)))
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             await receiver.request_arrived.wait()
         await harness.until_finished(5)
         assert Counter(receiver.ids)[replayed_id] == 2
@@ -155,7 +156,7 @@ async def test_ordered_endpoint_gets_the_next_webhook_without_waiting_for_a_poll
     async with fake_clock_receiver() as receiver, delivering(*stores) as harness:
         await harness.endpoint(receiver.url, ordered=True)
         await publish_three_registrations(harness)
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while len(receiver.ids) < 5:
                 receiver.request_arrived.clear()
                 await receiver.request_arrived.wait()

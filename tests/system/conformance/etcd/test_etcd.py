@@ -20,6 +20,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance import etcd_member
 from tests.support.conformance.etcd_cluster import EtcdCluster, etcd_cluster
 from tests.support.conformance.on_etcd import settings_in
@@ -36,7 +37,6 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Term
 
 PARTITIONS = [f"partition/{number}" for number in range(4)]
-TIMEOUT_S = 20.0
 LONG_LEASE_S = 600.0
 """Longer than a test waits, so that neither the end of a lease nor its renewal can cause a handover."""
 
@@ -87,7 +87,7 @@ class Owner:
 
     async def until(self, condition: Callable[[], bool]) -> None:
         """Wait until `condition` holds, checking after each change of ownership."""
-        async with asyncio.timeout(TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while not condition():
                 self._changed.clear()
                 await self._changed.wait()
@@ -125,7 +125,7 @@ async def test_grants_survive_the_death_of_the_etcd_leader(etcd_nodes: EtcdClust
         leader = etcd_nodes.leader()
         etcd_nodes.kill(leader)
         try:
-            new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), TIMEOUT_S)
+            new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), HANG_TIMEOUT_S)
             await asyncio.sleep(4.0)  # twice the lease's TTL, so an unrenewed lease would expire
             assert not any(grant.lost.is_set() for grant in [*grants, new_grant])
             assert member.is_lease_certain()
@@ -149,7 +149,7 @@ async def test_grants_are_kept_but_uncertain_while_etcd_is_paused_past_the_lease
             assert not member.is_lease_certain()
         finally:
             etcd_nodes.signal(signal.SIGCONT)
-        new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), TIMEOUT_S)
+        new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), HANG_TIMEOUT_S)
         await member.wait_for_grants(4)
         assert member.is_lease_certain()
         for resource, grant in member.grants.items():
@@ -167,7 +167,7 @@ async def test_grants_survive_a_restart_of_all_etcd_members(etcd_nodes: EtcdClus
         assert not any(grant.lost.is_set() for grant in original_grants.values())
         etcd_nodes.start()
         etcd_nodes.wait()
-        new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), TIMEOUT_S)
+        new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), HANG_TIMEOUT_S)
         await member.wait_for_grants(4)
         assert all(grant.term >= original_grants[name].term for name, grant in member.grants.items())
         assert new_grant.term > max(grant.term for grant in original_grants.values())
@@ -230,7 +230,7 @@ class MemberProcess:
         """Return the resource and term of the next `count` output lines of one kind."""
         assert self.process.stdout is not None
         changes: list[tuple[str, str]] = []
-        async with asyncio.timeout(TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while len(changes) < count:
                 line = await asyncio.to_thread(self.process.stdout.readline)
                 assert line, "the member process exited"
@@ -295,7 +295,7 @@ async def test_hung_event_loop_hands_over_while_it_hangs(
     await member_process.read_changes("owns", 4)
     async with running_owner(replace(settings, lease_ttl_s=LONG_LEASE_S), PARTITIONS) as hung:
         await hung.wait_for_grants(2)
-        deadline_s = time.monotonic() + TIMEOUT_S
+        deadline_s = time.monotonic() + HANG_TIMEOUT_S
         prefix = f"{settings.prefix}/coordination/owners/"
         while hung.coordinator.member.encode() in {entry.value for entry in hung.client.list(prefix).entries}:
             assert time.monotonic() < deadline_s
@@ -385,7 +385,10 @@ async def test_client_skips_endpoints_that_refuse_or_do_not_respond(
     async with relay(etcd_nodes.endpoints[0]) as silent:
         silent.mute()
         proxied_settings = replace(settings, endpoints=("127.0.0.1:1", silent.address, *etcd_nodes.endpoints))
-        async with asyncio.timeout(TIMEOUT_S), running_owner(proxied_settings, ["partition/0"]) as member:
+        async with (
+            asyncio.timeout(HANG_TIMEOUT_S),
+            running_owner(proxied_settings, ["partition/0"]) as member,
+        ):
             await member.wait_for_grants(1)
     with pytest.raises(Unavailable, match=r"etcd\.endpoints"):
         await EtcdClient.open(EtcdSettings(("127.0.0.1:1",)))

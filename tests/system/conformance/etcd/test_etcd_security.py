@@ -14,14 +14,13 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.certificates import Authority
 from tests.support.conformance.etcd_cluster import EtcdCluster, etcd_cluster
 from tests.support.engines import unavailable
 from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator, EtcdSettings
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
-
-TIMEOUT_S = 20.0
 
 
 @pytest.fixture(scope="module")
@@ -124,13 +123,13 @@ async def test_login_requires_the_role_and_is_renewed_after_an_etcd_restart(
     grant = await coordinator.acquire("partition/0")
     tls_etcd.kill(0)
     tls_etcd.start(0)
-    ticker = await asyncio.wait_for(coordinator.acquire("ticker"), TIMEOUT_S)
+    ticker = await asyncio.wait_for(coordinator.acquire("ticker"), HANG_TIMEOUT_S)
     assert ticker.term > grant.term
     assert not grant.lost.is_set()
     other = await EtcdCoordinator.open(client, group="processing")
     waiting = asyncio.create_task(other.acquire("ticker"))
     await coordinator.release(ticker)
-    assert (await asyncio.wait_for(waiting, TIMEOUT_S)).term > ticker.term
+    assert (await asyncio.wait_for(waiting, HANG_TIMEOUT_S)).term > ticker.term
     await other.close()
     await coordinator.close()
     await client.close()

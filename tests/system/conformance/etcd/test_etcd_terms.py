@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.etcd_cluster import etcd_cluster
 from tests.support.conformance.on_etcd import settings_in
 from veltrix.adapters.etcd import (
@@ -29,8 +30,6 @@ from veltrix.adapters.etcd.client import delete
 from veltrix.lab.cluster.tools import Tools
 from veltrix.ports.errors import OutcomeUnknown, Rejected, TermsBehind
 from veltrix.ports.ledger import Term
-
-TIMEOUT_S = 20.0
 
 
 @pytest.fixture
@@ -83,12 +82,12 @@ async def test_lost_response_to_acquire_or_release_leaves_exactly_one_owner_key(
         return real_txn(self, conditions, then, otherwise)
 
     monkeypatch.setattr(Client, "txn", txn)
-    grant = await asyncio.wait_for(coordinator.acquire("partition/0"), TIMEOUT_S)
+    grant = await asyncio.wait_for(coordinator.acquire("partition/0"), HANG_TIMEOUT_S)
     assert owners(client) == {"partition/0": grant.term.revision}
     assert not grant.lost.is_set()
     losses_left["owners/partition/0"] = 1
     await coordinator.release(grant)
-    new_grant = await asyncio.wait_for(coordinator.acquire("partition/0"), TIMEOUT_S)
+    new_grant = await asyncio.wait_for(coordinator.acquire("partition/0"), HANG_TIMEOUT_S)
     assert new_grant.term > grant.term
     assert owners(client) == {"partition/0": new_grant.term.revision}
 
@@ -96,7 +95,7 @@ async def test_lost_response_to_acquire_or_release_leaves_exactly_one_owner_key(
 async def test_deleting_the_owner_key_revokes_the_grant(client: EtcdClient, coordinator: EtcdCoordinator):
     grant = await coordinator.acquire("partition/0")
     client.txn([], [delete(f"{client.prefix}/coordination/owners/partition/0")])
-    await asyncio.wait_for(grant.lost.wait(), TIMEOUT_S)
+    await asyncio.wait_for(grant.lost.wait(), HANG_TIMEOUT_S)
     await coordinator.release(grant)
     assert (await coordinator.acquire("partition/0")).term > grant.term
 
@@ -108,7 +107,7 @@ async def test_handover_is_forced_when_the_owner_does_not_release_in_time(
     owner = await EtcdCoordinator.open(client, group="processing")
     unreleased_grants = [await owner.acquire(f"partition/{number}") for number in range(2)]
     successor = await EtcdCoordinator.open(client, group="processing")
-    grant = await asyncio.wait_for(successor.acquire("partition/1"), TIMEOUT_S)
+    grant = await asyncio.wait_for(successor.acquire("partition/1"), HANG_TIMEOUT_S)
     assert unreleased_grants[1].lost.is_set()
     assert not unreleased_grants[0].lost.is_set()
     assert grant.term > unreleased_grants[1].term
@@ -147,9 +146,9 @@ async def test_emptied_etcd_is_detected_and_repaired_by_raising_the_epoch(engine
         data = cluster.members[0].directory / "data"
         data.rename(data.with_name("before"))
         cluster.start(0)
-        await asyncio.wait_for(grant.lost.wait(), TIMEOUT_S)
+        await asyncio.wait_for(grant.lost.wait(), HANG_TIMEOUT_S)
         await coordinator.release(grant)
-        new_grant = await asyncio.wait_for(coordinator.acquire("partition/0"), TIMEOUT_S)
+        new_grant = await asyncio.wait_for(coordinator.acquire("partition/0"), HANG_TIMEOUT_S)
         assert new_grant.term < grant.term
         with pytest.raises(TermsBehind, match="veltrix cluster epoch raise --to 2"):
             await coordinator.verify(grant.term)

@@ -6,6 +6,8 @@ import os
 import subprocess
 import sys
 
+from tests.support.clock import HANG_TIMEOUT_S
+
 SCRIPT = """
 import asyncio, socket
 import veltrix.adapters.etcd
@@ -32,6 +34,6 @@ def test_starting_a_process_during_a_call_logs_nothing():
         text=True,
         env=environment,
         check=True,
-        timeout=60,
+        timeout=HANG_TIMEOUT_S,
     )
     assert result.stderr == ""

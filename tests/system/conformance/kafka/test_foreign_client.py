@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Message, Producer
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.any_record import letters
 from tests.support.conformance.batches import PartitionOwner
 from tests.support.conformance.on_kafka import create_test_topics
@@ -31,8 +32,6 @@ from veltrix.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ports.ledger import PartitionHead
 from veltrix.processing.service import ProcessingService
-
-TIMEOUT_S = 60.0
 
 
 class ProgressMetrics(NullMetrics):
@@ -82,7 +81,7 @@ class Pipeline:
 
     async def wait_until_decided(self) -> PartitionHead:
         """Wait until all written records are decided and their facts are published."""
-        async with asyncio.timeout(TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while True:
                 self.metrics.progressed.clear()
                 head = await self.ledger.head(0)
@@ -123,7 +122,7 @@ class Pipeline:
         replay = Replay(await self.ledger.quarantined(0))
         log = await KafkaLog.open(self.settings, write=False)
         replay.log = log.identity
-        async with asyncio.timeout(TIMEOUT_S):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while replay.state.next_offset < self.end_offset:
                 await replay.decide(
                     await log.read(

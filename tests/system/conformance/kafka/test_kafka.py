@@ -18,6 +18,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.feed_examples import Listener, fact, reply, take
 from tests.support.conformance.log_examples import read_values, records
 from tests.support.conformance.on_kafka import create_test_topics, kafka_replies, settings_for
@@ -131,13 +132,13 @@ async def test_log_refuses_reads_and_appends_after_its_topic_is_recreated(
     while not await prepare_topics(settings, **topic_layout):  # until it is really gone
         pass
     with pytest.raises(Mismatch, match="restore"):
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             while True:
                 try:
                     await log.read(partition=0, offset=5, max_records=10, wait_s=0.1)
                 except Unavailable:  # while there is no topic
                     await asyncio.sleep(0)
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         await log._watch_task  # this task ends once it has also noticed the new topic
     with pytest.raises(Mismatch, match="Stop, restore"):
         await log.read(partition=0, offset=0, max_records=10, wait_s=0)
@@ -160,7 +161,7 @@ async def test_log_refuses_reads_and_appends_when_the_cluster_id_changes(
 
     monkeypatch.setattr(log._admin, "cluster", other_cluster)
     log._check_requested.set()
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         await log._watch_task
     with pytest.raises(Mismatch, match="now belong to cluster another"):
         await log.read(partition=0, offset=0, max_records=10, wait_s=0)

@@ -29,6 +29,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.on_kafka import create_test_topics
 from tests.support.engines import RunningProcess, directory_for, free_port, listens, running, unavailable
 from veltrix.adapters.kafka import KafkaLog, KafkaSettings
@@ -303,7 +304,7 @@ async def test_dead_broker_is_reported_by_check_and_metrics_during_constant_read
     await log.read(partition=0, offset=0, max_records=10, wait_s=1)
     reading = asyncio.create_task(read_forever())
     try:
-        async with asyncio.timeout(240):
+        async with asyncio.timeout(HANG_TIMEOUT_S):
             await metrics.wait_for_broker_up("1.0")
             await log.check()
             await asyncio.to_thread(running_broker.kill)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import json
 import signal
-import time
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
@@ -21,6 +20,7 @@ import asyncpg
 import pytest
 
 from tests.support.api.changes import AMPLE_CAPACITY, ChangeReader, assert_complete, sell_while_reading
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.batches import LOG, TERM, PartitionOwner, ledger_rows, new_partition_owner
 from tests.support.conformance.on_postgres import ClosingLedger, open_pool, settings_of
 from tests.support.conformance.own_postgres import pgbouncer
@@ -296,14 +296,13 @@ async def test_a_cancelled_statement_sends_no_cancel_request(server: PostgresSer
         await admin.execute("SELECT pg_terminate_backend($1)", pid)
 
 
-async def test_primary_is_found_quickly_among_hanging_and_refusing_hosts(server: PostgresServer):
+async def test_primary_is_found_without_waiting_for_hanging_and_refusing_hosts(server: PostgresServer):
     async with hung_host() as hung:
         primary = f"{server.host}:{server.port}"
         for hosts in ((hung, closed_port(), primary), (primary, hung), (hung, hung, primary)):
-            ledger = await open_ledger(server, hosts=hosts)
-            started_s = time.monotonic()
-            assert await ledger.head(0) is None
-            assert time.monotonic() - started_s < LONG_TIMEOUTS["connect_timeout_s"] / 2
+            async with asyncio.timeout(HANG_TIMEOUT_S):
+                ledger = await open_ledger(server, hosts=hosts, connect_timeout_s=2 * HANG_TIMEOUT_S)
+                assert await ledger.head(0) is None
             assert connections_of(ledger).primary == primary
             await ledger.close()
 
@@ -357,7 +356,7 @@ async def test_pool_limits_its_connections_and_reports_timings(server: PostgresS
         *(postgres.read(lambda connection: connection.fetchval(query, postgres.session)) for _ in range(12))
     )
     assert max(counts) == 3 == len(meters.connect_durations_s) == postgres.connections[0]
-    assert all(0 < seconds < 20 for seconds in meters.connect_durations_s)
+    assert all(0 < seconds < LONG_TIMEOUTS["connect_timeout_s"] for seconds in meters.connect_durations_s)
     assert [writing for writing, *_ in meters.calls] == [False] * 12
     assert all(seconds >= 0.05 for *_, seconds in meters.calls)
     assert max(waited_s for _, waited_s, _ in meters.calls) > 0.05, "the fourth call should have waited"

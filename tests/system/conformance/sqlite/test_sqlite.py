@@ -9,12 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from veltrix.adapters.sqlite import (
     DataDirectoryLock,
 )
 from veltrix.ports.errors import Mismatch
-
-DEADLINE_S = 20.0
 
 
 def _start_lock_holder(directory: Path) -> subprocess.Popen[str]:
@@ -42,6 +41,6 @@ def test_directory_lock_is_released_when_its_process_dies(
         with pytest.raises(Mismatch, match=str(holder.pid)):
             DataDirectoryLock(tmp_path).acquire()
         end(holder)
-        holder.wait(DEADLINE_S)
+        holder.wait(HANG_TIMEOUT_S)
         with DataDirectoryLock(tmp_path):
             pass

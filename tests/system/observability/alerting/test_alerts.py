@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import unavailable
 from tests.support.observability.alerting import engines, money, objectives, processes, serving
 from tests.support.observability.alerting.cases import (
@@ -64,7 +65,7 @@ def write_yaml(directory: Path, name: str, document: Mapping[str, object]) -> st
 def run(promtool: Path, *arguments: str) -> None:
     """Run promtool and assert that it succeeds."""
     command = [str(promtool), *arguments]
-    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=110)
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=HANG_TIMEOUT_S)
     assert result.returncode == 0, result.stdout + result.stderr
 
 

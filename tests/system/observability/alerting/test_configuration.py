@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import unavailable
 from tests.support.paths import ROOT
 from veltrix.lab.cluster.tools import EngineMissing, Tools
@@ -26,7 +27,7 @@ def amtool(engine_tools: Tools) -> Path:
 
 def run_tool(*command: str | Path) -> str:
     """Run a command, assert that it succeeds, and return its output."""
-    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=HANG_TIMEOUT_S)
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout
 

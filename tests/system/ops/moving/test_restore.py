@@ -22,10 +22,11 @@ import httpx
 import pytest
 from confluent_kafka.admin import AdminClient
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.running import open_event, register
 from tests.support.domain.partition import ORGANIZER, event_spec
 from tests.support.engines import answers_http, directory_for, free_port, running
-from tests.support.moving.prepared import WAIT_S, Cluster
+from tests.support.moving.prepared import Cluster
 from veltrix.adapters.etcd import EtcdClient, EtcdClusterSettings, EtcdCoordinator
 from veltrix.adapters.etcd.client import delete, put
 from veltrix.adapters.etcd.epoch import raise_epoch
@@ -126,7 +127,7 @@ class EngineClients:
             )  # fmt: skip
             await service.start()
             try:
-                async with asyncio.timeout(WAIT_S):
+                async with asyncio.timeout(HANG_TIMEOUT_S):
                     while not service.failed and not await self._is_caught_up(ledger):  # noqa: ASYNC110 - no signal
                         await asyncio.sleep(0.05)
                 return dict(service.failed)
@@ -183,7 +184,7 @@ async def _copy_database(cluster: Cluster, source: str, target: str) -> None:
 async def _delete_topics(broker: str, *topics: str) -> None:
     admin = AdminClient({"bootstrap.servers": broker})
     await asyncio.gather(*map(asyncio.wrap_future, admin.delete_topics(list(topics)).values()))
-    async with asyncio.timeout(WAIT_S):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         while admin.list_topics(timeout=10).topics.keys() & topics:  # noqa: ASYNC110 - Kafka gives no signal
             await asyncio.sleep(0.1)
 
@@ -198,13 +199,15 @@ async def _serving(cluster: Cluster, key: str) -> AsyncIterator[tuple[str, httpx
     """Runs the services. Yields registration's URL and an organizer's client."""
     *_, url = [await cluster.run(kind) for kind in ("processing", "ticker", "registration")]
     headers = {"authorization": f"Bearer {key}", "prefer": "wait=20"}
-    async with httpx.AsyncClient(base_url=url, headers=headers, trust_env=False, timeout=WAIT_S) as client:
+    async with httpx.AsyncClient(
+        base_url=url, headers=headers, trust_env=False, timeout=HANG_TIMEOUT_S
+    ) as client:
         yield url, client
     await cluster.stop()
 
 
 async def _until_listed(client: httpx.AsyncClient, path: str, text: str, *, listed: bool = True) -> None:
-    async with asyncio.timeout(WAIT_S):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         while (text in (await client.get(path)).raise_for_status().text) != listed:  # noqa: ASYNC110 - no signal
             await asyncio.sleep(0.1)
 
@@ -505,7 +508,7 @@ async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
         postgres = await open_postgres(cluster.config, "test", "veltrix_processing", clients.stack)
         async with (
             aclosing(SavedSettings(clients.etcd, postgres).watch()) as changes,
-            asyncio.timeout(WAIT_S),
+            asyncio.timeout(HANG_TIMEOUT_S),
         ):
             assert await anext(changes) == pinned_settings
             next_change = asyncio.ensure_future(anext(changes))

@@ -11,7 +11,8 @@ import json
 
 from confluent_kafka import Producer
 
-from tests.support.moving.prepared import WAIT_S, Cluster
+from tests.support.clock import HANG_TIMEOUT_S
+from tests.support.moving.prepared import Cluster
 
 CREATE_CRASH_FUNCTION = """
 CREATE FUNCTION crash() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -46,7 +47,7 @@ async def test_a_record_that_crashes_the_database_is_found_and_skipped(cluster: 
     code, out, err = await cluster.veltrix("record", "skip", "0", "0", "--reason", "crashes the database")
     assert code == 0, err
     offsets_query = "SELECT next_offset FROM ledger.partitions ORDER BY partition"
-    async with asyncio.timeout(WAIT_S):
+    async with asyncio.timeout(HANG_TIMEOUT_S):
         while await cluster.sql(offsets_query) != [(2,), (1,)]:  # noqa: ASYNC110 - another process decides them
             await asyncio.sleep(0.2)
     code, out, _ = await cluster.veltrix("record", "list", "--json")

@@ -13,6 +13,7 @@ import time
 from starlette.responses import JSONResponse
 
 from tests.support.browser import browser
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.platform import fast_settings, order_body, running_platform, until
 from tests.support.serving import served, served_app
 from tests.support.site.ticket_form import registrations
@@ -34,7 +35,7 @@ LONGEST_EMAIL = f"{'w' * 64}@{'.'.join(['w' * 60] * 3)}.org"
 async def wait_for_text(tab, script, text):
     """Poll `script` until its result contains `text`. Each poll makes the page refresh its free seats."""
     actual = ""
-    until_s = time.monotonic() + 30
+    until_s = time.monotonic() + HANG_TIMEOUT_S
     while text not in actual:
         assert time.monotonic() < until_s, actual
         actual = await tab.run(f"document.dispatchEvent(new Event('visibilitychange')), {script}")
@@ -115,7 +116,7 @@ async def test_a_reload_in_line_leads_to_the_order_that_took_the_last_ticket(tmp
             await tab.until(f"JSON.parse(sessionStorage.getItem('{event} sent'))")
             await tab.open(f"{url}/healthz")  # away from the stream, so that the decision passes unseen
             await platform.start_processing()
-            async with asyncio.timeout(30):
+            async with asyncio.timeout(HANG_TIMEOUT_S):
                 while 'id="closed"' not in (await platform.public.get(f"/e/{event}")).text:  # noqa: ASYNC110 - no signal
                     await asyncio.sleep(0.05)
             await tab.open(f"{url}/e/{event}")

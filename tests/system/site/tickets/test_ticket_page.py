@@ -9,6 +9,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from tests.support.browser import browser
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.platform import order_body, running_platform
 from tests.support.serving import served
 from tests.support.site.event_times import times
@@ -33,7 +34,7 @@ def event_times_today():
 async def wait_for(tab, condition):
     """Wait until a JavaScript condition is true on the page."""
     script = f"""new Promise((resolve, reject) => {{
-      setTimeout(() => reject(new Error(document.body.innerText)), 20_000);
+      setTimeout(() => reject(new Error(document.body.innerText)), {HANG_TIMEOUT_S * 1000});
       const poll = () => (({condition}) ? resolve(true) : requestAnimationFrame(poll));
       poll();
     }})"""

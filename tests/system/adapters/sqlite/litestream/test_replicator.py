@@ -13,6 +13,7 @@ from contextlib import closing, nullcontext, suppress
 
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import until
 from tests.support.replica.replicating import newest_session, replicating, wait_until_caught_up
 from tests.support.replica.storage import path_with_old_litestream, replica_settings
@@ -85,7 +86,7 @@ def test_no_transaction_is_lost_at_a_checkpoint(replica, tmp_path):
     """
     wal = tmp_path / "data/log.db-wal"
     salts = set()
-    deadline_s = time.monotonic() + 120
+    deadline_s = time.monotonic() + HANG_TIMEOUT_S
     with closing(sqlite3.connect(tmp_path / "data/log.db", isolation_level=None)) as log:
         log.execute("PRAGMA wal_autocheckpoint = 0")
         with replicating(replica) as replicator:
@@ -238,7 +239,7 @@ async def test_of_two_restored_copies_the_later_one_owns_the_replica(replica, tm
         await wait_until_caught_up(replicator)
     for outdated in (replica, earlier):
         with replicating(outdated) as replicator:
-            replicator.first_round_done.wait(60)
+            replicator.first_round_done.wait(HANG_TIMEOUT_S)
         assert replicator.superseded.until_ms == 7
     assert replica.sessions()[-1] == Claim.load(later.directory).session
 
