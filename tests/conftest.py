@@ -1,4 +1,4 @@
-"""Configuration shared by all tests: Hypothesis profiles, test selection and order, and timings."""
+"""Configuration shared by all tests: Hypothesis profiles, and the selection and order of tests."""
 
 import asyncio
 import gc
@@ -40,21 +40,12 @@ pytest_plugins = [
     "tests.support.platforms",
     "tests.support.notification.stores",
     "tests.support.browser",
+    "tests.support.summary",
 ]
 
 TESTS = Path(__file__).parent
 FULL_SEARCH_TIMEOUT_S = 2400
 """With `--full`, the timeout of each test that uses the fixture `full`. Its usual timeout suits a sample."""
-
-recorded_properties: list[str] = []
-"""Values that tests recorded with `record_property`, printed at the end of the output."""
-seconds_by_folder: dict[str, float] = defaultdict(float)
-tests_by_folder: dict[str, int] = defaultdict(int)
-
-
-def folder_of(path: Path) -> str:
-    """Return the suite and subfolder of a test file, such as "fast/domain"."""
-    return "/".join(path.parent.relative_to(TESTS).parts[:2]) if path.is_relative_to(TESTS) else ""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -98,8 +89,8 @@ def full(pytestconfig: pytest.Config) -> bool:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Deselect redundant cases, and run the files with the longest timeouts first so that no worker ends
-    with a slow file.
+    """Deselect redundant cases. So that no worker ends with a slow file, run the files with the longest
+    timeouts first, and the system suite before the fast suite.
     """
     deselected = {item for item in items if not _belongs_to_its_suite(item)}
     if not config.getoption("--full"):
@@ -112,7 +103,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker(pytest.mark.timeout(FULL_SEARCH_TIMEOUT_S), append=False)
         for marker in item.iter_markers("timeout"):
             longest_timeout_s[item.path] = max(longest_timeout_s[item.path], marker.args[0])
-    items.sort(key=lambda item: -longest_timeout_s[item.path])
+    items.sort(key=lambda item: (-longest_timeout_s[item.path], item.path.is_relative_to(TESTS / "fast")))
     if PROFILE == "thorough":
         for item in items:
             item.add_marker(pytest.mark.timeout(0))  # thorough searches have no time limit
@@ -150,21 +141,3 @@ def pytest_collection_finish() -> None:
     """
     gc.collect()
     gc.freeze()
-
-
-def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    """Add up the duration of each folder, including fixtures, and collect recorded properties."""
-    folder = folder_of(TESTS.parent / report.fspath)
-    seconds_by_folder[folder] += report.duration
-    if report.when == "call":
-        tests_by_folder[folder] += 1
-        recorded_properties.extend(f"{name}: {value}" for name, value in report.user_properties)
-
-
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Print the duration of each folder and the recorded properties."""
-    terminalreporter.section("time by folder")
-    for folder, seconds in sorted(seconds_by_folder.items(), key=lambda entry: -entry[1]):
-        terminalreporter.write_line(f"{folder:<24} {tests_by_folder[folder]:>5} tests {seconds:>8.1f} s")
-    for line in recorded_properties:
-        terminalreporter.write_line(line)

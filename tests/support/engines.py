@@ -36,9 +36,9 @@ REQUIRED = os.environ.get("TESTS_REQUIRE_ENGINES", "") not in ("", "0")
 PORTS = range(10_000, 15_000)
 """Ports for test servers, below those of local clusters and the ephemeral range."""
 SCRATCH_BYTES = 4 << 30
+MISSING = "missing: "
+"""Begins the reason of a test that is skipped for lack of a tool."""
 
-_NOT_TESTED = "NOT TESTED: "
-_missing: set[str] = set()
 _reserved_ports: list[socket.socket] = []
 
 
@@ -160,26 +160,12 @@ def unavailable(missing: EngineMissing | str) -> NoReturn:
     """Skip the test and report the missing engine in the summary, or fail if engines are required."""
     if REQUIRED:
         pytest.fail(f"VELTRIX_REQUIRE_ENGINES: {missing}", pytrace=False)
-    pytest.skip(f"{_NOT_TESTED}{missing}")
+    pytest.skip(f"{MISSING}{missing}")
 
 
 def pytest_configure() -> None:
     """Put pytest's temporary directories in `scratch()` too."""
     os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", str(scratch()))
-
-
-def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    """Collect the missing engines from the skip reports of all workers."""
-    if report.skipped and isinstance(report.longrepr, tuple):
-        _missing.add(report.longrepr[2].partition(_NOT_TESTED)[2])
-
-
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """List once what was missing, and how to get it."""
-    if missing := sorted(filter(None, _missing)):
-        terminalreporter.section("not tested, because something is missing", red=True, bold=True)
-        for text in missing:
-            terminalreporter.write_line(text)
 
 
 @pytest.fixture(scope="session")

@@ -31,7 +31,6 @@ from veltrix.adapters.memory import MemoryMembers
 from veltrix.formatting.sanitizing import has_visible_text
 from veltrix.ports.registration import ConsolePorts
 
-pytestmark = pytest.mark.timeout(300)  # conftest.py starts the files with the longest timeouts first
 STREAM_PREFIX = "watch"  # streams never end, so only scenarios read them, up to the first event
 EXAMPLES = max(2, settings().max_examples // 15)
 """The number of requests per operation. It follows the Hypothesis profile: 3 by default, 16 with --full."""

@@ -36,10 +36,7 @@ GENERATOR_PROPERTIES = (
     "apiTests=false,modelTests=false,apiDocs=false,modelDocs=false"
 )
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.timeout(600),  # a generator takes seconds, but many times that on a busy machine
-]
+pytestmark = pytest.mark.slow
 
 
 class ClientWorkspace:

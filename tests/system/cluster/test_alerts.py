@@ -17,7 +17,6 @@ ALERT_KEYWORD = "partition"
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(400)
 async def test_successor_does_not_repeat_an_alert_but_reports_its_resolution(cluster, tmp_path):
     """The process that reported the processing outage exits before the outage ends."""
     (tmp_path / "sitecustomize.py").write_text(SHORT_INTERVAL_PATCH)

@@ -25,7 +25,7 @@ from tests.support.e2e.running import wrong_clock
 
 DAY_S = 24 * 3600
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
+pytestmark = pytest.mark.slow
 
 
 async def read_readiness(process: Process) -> str:

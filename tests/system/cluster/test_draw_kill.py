@@ -10,8 +10,6 @@ from __future__ import annotations
 import asyncio
 import signal
 
-import pytest
-
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.running import open_event
 from tests.support.drand import drand_double
@@ -24,7 +22,6 @@ from tests.support.e2e.draws import (
 )
 
 
-@pytest.mark.timeout(400)
 async def test_successor_finishes_an_interrupted_draw_according_to_its_proof(cluster):
     """The process that closed the entries is killed before drand reveals the random value, and the
     partition's owner is killed during the draw.

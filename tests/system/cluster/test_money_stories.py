@@ -113,7 +113,6 @@ async def play_all(cluster, killer, scripts, record_property) -> list[Story]:
     return stories
 
 
-@pytest.mark.timeout(1200)
 async def test_scripted_stories_keep_invariants_while_processes_are_killed(cluster, record_property):
     gaps = {Moment.REQUEST: (3, 7), Moment.JOB: (1, 1), Moment.PROVIDER: (1, 6)}
     killer = Killer(cluster, Random(), gaps, kills_max={Moment.JOB: 1, Moment.PROVIDER: 1})

@@ -35,7 +35,7 @@ from veltrix.lab.cluster.tools import EngineMissing
 from veltrix.lab.rehearsal.shop import Shop
 from veltrix.ops.cluster_files.topology import SERVICES, Kind
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(1500)]
+pytestmark = pytest.mark.slow
 
 OUTAGE_S = 400
 TIMEOUT_S = 240

@@ -97,7 +97,6 @@ def wait_for_alert(prometheus: Prometheus, alert: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900)
 def test_prometheus_answers_dashboard_queries_and_alerts_on_killed_processes(
     console: ClusterCli, engine_tools: Tools, profile: str
 ):

@@ -65,7 +65,6 @@ def ticker_state(config: str) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(400)  # on a busy machine brokers and processes start slowly
 def test_tools_trace_a_registration_and_report_killed_processes(
     console: ClusterCli, monkeypatch: pytest.MonkeyPatch
 ):

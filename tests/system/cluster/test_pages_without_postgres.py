@@ -20,7 +20,7 @@ from veltrix.domain import limits
 from veltrix.lab.browsers.pages import Result, read_page
 from veltrix.lab.cluster.local import LocalCluster
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.slow
 
 
 def new_api_key(config):

@@ -92,7 +92,6 @@ def _ports(pid) -> set[int]:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(1200)
 async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
     """Each buyer ends up with one ticket, one payment and one refund."""
     double = stripe.StripeDouble()

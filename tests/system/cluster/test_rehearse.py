@@ -65,7 +65,6 @@ async def run_rehearsal(cluster, name, rehearsal):
 
 
 @pytest.mark.parametrize("name", FAULTS)
-@pytest.mark.timeout(400)  # on a busy machine engines start slowly
 def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
     """Nothing acknowledged is lost, duplicated, reordered or oversold.
 
@@ -84,7 +83,6 @@ def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
 
 
 @pytest.mark.parametrize("name", ["processing-long-down", "provider-down"])
-@pytest.mark.timeout(600)
 def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, name: str):
     """People pay and cancel during a shortened outage, and ledger and provider agree with what they did."""
     short_outage = replace(SHORT_REHEARSAL, rate_per_s=60.0, fault_duration_factor=0.06)
@@ -131,7 +129,6 @@ def reported_problems(cluster: LocalCluster) -> tuple[str, str]:
     )
 
 
-@pytest.mark.timeout(600)
 def test_hanging_kafka_is_reported_by_every_tool(cluster: LocalCluster):
     """The paused broker accepts connections but never responds. The cluster recovers when it resumes."""
     brokers, registration = cluster.plan.nodes_of(Kind.KAFKA), cluster.plan.nodes_of(Kind.REGISTRATION)
@@ -158,7 +155,6 @@ def test_hanging_kafka_is_reported_by_every_tool(cluster: LocalCluster):
     wait_for_readiness(cluster, 200)
 
 
-@pytest.mark.timeout(600)
 def test_deleted_command_topic_is_reported_by_every_tool(cluster: LocalCluster):
     """This test must run last, because it destroys the shared cluster."""
     logs = {node.name: cluster.registry.log(node.name) for node in cluster.plan.nodes_of(Kind.PROCESSING)}

@@ -60,7 +60,6 @@ class Crowd:
 
 
 @pytest.mark.alike  # only the first case runs without --full
-@pytest.mark.timeout(900)
 async def test_people_register_during_an_upgrade(
     tmp_path, old_release_env, kafka_broker, postgres_server, etcd_server
 ):

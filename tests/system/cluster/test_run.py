@@ -14,7 +14,6 @@ from collections import Counter
 from email import message_from_bytes
 
 import httpx
-import pytest
 
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.running import (
@@ -43,8 +42,6 @@ timeout = "4 s"
 [webhooks]
 allow_networks = ["127.0.0.0/8"]
 """
-
-pytestmark = pytest.mark.timeout(400)
 
 
 async def test_each_service_can_stop_while_the_others_continue(cluster):

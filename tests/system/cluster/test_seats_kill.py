@@ -9,7 +9,6 @@ import signal
 from contextlib import suppress
 
 import httpx
-import pytest
 
 from tests.support.cluster.running import open_event
 from tests.support.seats import party
@@ -17,7 +16,6 @@ from tests.support.seats import party
 PARTIES = 150
 
 
-@pytest.mark.timeout(400)
 async def test_every_seat_is_sold_once_although_processes_die(cluster):
     """Half of the buyers request the same seats. The ledger must hold the seats that the responses named."""
     registration, processing, _ = await cluster.start("registration", "processing", "ticker")

@@ -19,7 +19,6 @@ from veltrix.ports.errors import PortError
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900)
 async def test_service_has_only_its_own_permissions(console, engine_tools):
     """The notification service cannot write Kafka's command topic or Patroni's etcd keys, or use another
     database role.

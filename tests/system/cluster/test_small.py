@@ -26,7 +26,6 @@ def is_running(pid: int, before_s: float) -> bool:
         return False
 
 
-@pytest.mark.timeout(300)  # on a busy machine brokers start slowly
 @pytest.mark.slow
 def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: ClusterCli):
     up = console.run_json("up", "--engines")

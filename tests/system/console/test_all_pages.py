@@ -26,7 +26,6 @@ from tests.support.filling.served import URL, empty_platform
 from veltrix.domain import limits
 from veltrix.texts import CONSOLE_LANGUAGES, DEFAULT, texts
 
-pytestmark = pytest.mark.timeout(300)  # also schedules this slow file early
 PUBLIC_PREFIXES = (
     "/console/sign-in",
     "/d/",

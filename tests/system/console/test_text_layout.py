@@ -11,8 +11,6 @@ from tests.support.platform import order_body
 from veltrix.console.creation.event_kinds import EVENT_KINDS
 from veltrix.texts import CONSOLE_LANGUAGES, LANGUAGES
 
-pytestmark = pytest.mark.timeout(600)
-
 
 async def sign_in(tab, platform, link):
     """Sign the tab in, and return an HTTP client with the same session."""

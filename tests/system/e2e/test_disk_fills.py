@@ -27,7 +27,6 @@ def fill(path: Path) -> None:
             os.write(file.fileno(), b"x" * 4096)
 
 
-@pytest.mark.timeout(300)
 async def test_every_tool_names_the_full_disk(tmp_path: Path) -> None:
     """`/readyz` turns 503 even without traffic, and recovers without a restart."""
     with small_disk(tmp_path / "disk", DISK_MIB) as disk:

@@ -69,7 +69,6 @@ async def test_a_subscriber_reads_the_tasks_and_a_test_message(platform, topic):
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
 async def test_an_expired_stripe_key_alerts_within_five_minutes(tmp_path, topic, engine_tools):
     """The test uses the production intervals, and expects the alert in both ntfy and Prometheus."""
     platform = ServerProcess(tmp_path / "data")

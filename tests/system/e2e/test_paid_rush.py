@@ -121,7 +121,6 @@ async def rate_limited_shop(platform):
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(1200)
 async def test_all_buyers_in_a_rush_pay_while_few_requests_hit_the_providers_limit(
     platform: ServerProcess,
 ) -> None:

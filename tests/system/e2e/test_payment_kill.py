@@ -31,7 +31,6 @@ KILL_POINTS = [
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
 async def test_a_payment_survives_kill_9_at_each_step(platform: ServerProcess) -> None:
     """Each buyer ends up with one ticket, one payment and one refund."""
     fake_provider = stripe.StripeDouble()

@@ -33,7 +33,6 @@ def broken_rules(files):
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(1200)
 def test_invoices_with_non_latin_names_and_emoji_are_valid_pdfa(tmp_path, compiler_with_system_fonts):
     random = Random(5)
     compiler = compiler_with_system_fonts

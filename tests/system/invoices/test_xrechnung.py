@@ -10,7 +10,6 @@ from random import Random
 
 import facturx
 import pypdfium2
-import pytest
 from msgspec import structs
 
 from tests.support.invoices.business import SELLER, text_of_pdf
@@ -42,7 +41,6 @@ def random_xrechnung(random):
     return invoice, structs.replace(texts, seller=seller, buyer=buyer, profile=Profile.XRECHNUNG)
 
 
-@pytest.mark.timeout(700)
 async def test_documents_obey_the_official_rules(tmp_path):
     """Warnings count as violations. If the seller has no contact details, documents are plain EN 16931."""
     (jar,) = jars_of(SUPPORT / "invoices" / "xrechnung").glob("*.jar")

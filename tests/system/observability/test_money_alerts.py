@@ -29,7 +29,6 @@ SCRAPE_S = 5
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
 async def test_alerts_fire_for_each_payment_fault_but_not_for_normal_sales(
     tmp_path: Path, engine_tools: Tools
 ):

@@ -39,7 +39,6 @@ async def register_in_loop(platform: ServerProcess, event: str, numbers: Iterato
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(240)
 async def test_all_queries_return_data_under_load_and_a_stop_raises_an_alert(
     tmp_path: Path, engine_tools: Tools
 ):

@@ -61,7 +61,6 @@ from veltrix.app.prepare import prepare
 from veltrix.config import Config
 from veltrix.ops.stores import audit
 
-pytestmark = pytest.mark.timeout(900)  # a release has about 2,000 recorded responses
 Headers = dict[str, str]
 EXTERNAL_SETTINGS = SETTINGS.format(url="http://127.0.0.1:1", client="veltrix", secret="s3cret")
 

@@ -24,7 +24,6 @@ from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 
-pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
 SLOW_BEHAVIOURS = [acts.hang, acts.drip(status_line=True)]
 
 

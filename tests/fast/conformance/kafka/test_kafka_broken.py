@@ -5,15 +5,11 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-import pytest
-
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.on_kafka import settings_for
 from tests.support.engines import free_port
 from veltrix.adapters.kafka import KafkaLog, inspect_topics, prepare_topics
 from veltrix.ports.errors import Unavailable
-
-pytestmark = pytest.mark.timeout(300)  # a broker starts in 4 s, or in 30 on a loaded machine
 
 
 async def test_unreachable_broker_raises_unavailable_that_names_the_setting(tmp_path: Path):

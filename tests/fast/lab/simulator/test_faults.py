@@ -203,7 +203,6 @@ def rerun_with_sites(plan: Plan, sites: Iterable[str]) -> Run:
     return run_plan(replace(plan, sites=tuple((site, 1.0) for site in sites)))
 
 
-@pytest.mark.timeout(600)  # on a busy machine it may take long; nothing is asserted about it
 def test_fixed_sweep_reaches_every_fault_site_and_mark_without_violations(
     monkeypatch: pytest.MonkeyPatch, record_property, full: bool
 ):

@@ -27,7 +27,6 @@ from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import OnUnknown
 
-pytestmark = pytest.mark.timeout(300)  # a long timeout also schedules this slow file early
 REJECTIONS = [
     behaviours.respond_with(500), behaviours.respond_with(404), behaviours.respond_with(307, location="/"),
     behaviours.respond_with(429, retry_after="7"),

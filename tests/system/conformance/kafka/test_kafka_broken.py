@@ -42,8 +42,6 @@ from veltrix.ports.client_statistics import ClientFigures
 from veltrix.ports.errors import OutcomeUnknown, PortError, Unavailable
 from veltrix.ports.log import Appended, Record
 
-pytestmark = pytest.mark.timeout(300)  # a broker starts in 4 s, or in 30 on a busy machine
-
 
 def _issue_certificate(
     directory: Path, name: str, issuer: tuple[x509.Certificate, ec.EllipticCurvePrivateKey] | None

@@ -24,7 +24,6 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         metafunc.parametrize("mutant", mutants, ids=lambda mutant: mutant.name)
 
 
-@pytest.mark.timeout(600)  # the search runs in a subprocess, and is slow on some machines
 def test_mutant_violates_the_expected_invariant(mutant):
     search = look_for(mutant.name)
     assert search.passed, f"not found in {search.runs} runs; other invariants violated: {search.others}"

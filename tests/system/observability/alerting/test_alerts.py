@@ -31,7 +31,6 @@ from veltrix.observability.rules.model import RUNBOOKS, Group
 from veltrix.observability.rules.money import MONEY
 from veltrix.observability.rules.objectives import OBJECTIVE_ALERTS, OBJECTIVE_RECORDINGS
 
-pytestmark = pytest.mark.timeout(300)  # also schedules this slow file early
 RULES = ROOT / "deploy" / "prometheus" / "veltrix.rules.yml"
 CASES: dict[str, tuple[list[Group], list[Case]]] = {
     "objectives": ([OBJECTIVE_RECORDINGS, OBJECTIVE_ALERTS], objectives.CASES),

@@ -17,7 +17,6 @@ import pytest
 from tests.support.moving.killed import KILLED, CommandResult, veltrix
 from tests.support.released.stored import RELEASES, Release
 
-pytestmark = pytest.mark.timeout(1200)  # also schedules this slow file early
 KILL_POINT_COUNT = 4
 START_KILL_POINT_COUNT = 2  # each takes a second
 _COMMAND = re.compile(r"veltrix ((?:restore|backup) .*?)(?:[.;,] |$)", re.MULTILINE)

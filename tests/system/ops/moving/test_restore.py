@@ -383,7 +383,6 @@ async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
     assert row == (2, 3)  # the raised epoch, and three decided commands
 
 
-@pytest.mark.timeout(600)
 async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Cluster) -> None:
     """Both databases are restored while the log survives. An event created after the backup stays usable."""
     databases = (cluster.config.postgres.database, cluster.config.postgres.vault_database)
@@ -428,7 +427,6 @@ async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Clust
         assert (await register(url, newer_event, [5]))[0].status_code == 201
 
 
-@pytest.mark.timeout(600)
 async def test_an_interrupted_restore_leaves_no_records_of_erased_people(cluster: Cluster) -> None:
     """After the replay, a second run could no longer find out whose records to delete."""
     database = cluster.config.postgres.database
@@ -460,7 +458,6 @@ async def test_an_interrupted_restore_leaves_no_records_of_erased_people(cluster
         assert "greta@" not in (await organizer.get(f"{event_path}/invitations")).raise_for_status().text
 
 
-@pytest.mark.timeout(600)
 async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broker: str) -> None:
     """After Kafka and etcd are lost, the settings are back, and a sale, an erasure and an audit succeed."""
     key = await cluster.key()

@@ -208,7 +208,6 @@ async def test_doctor_reports_replica_status_and_a_restart_keeps_the_sync_time(t
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900)
 async def test_an_idle_server_hardly_writes_or_asks_the_storage(record_property):
     """The data is on a disk, because writes to memory are not counted."""
 
