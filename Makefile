@@ -4,7 +4,7 @@
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories released released-rules docs pictures provisioning format format-pages lock clean \
+.PHONY: help setup engines clients tools test-tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories released released-rules docs pictures provisioning format format-pages lock clean \
 	lint lint-format lint-code lint-pages lint-texts lint-types lint-imports \
 	test-quick test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-outages test-e2e
 
@@ -18,6 +18,7 @@ page_files = $(wildcard $(foreach folder,kit site/* console/*,src/veltrix/$(fold
 TEMPLATES := $(call page_files,templates/*.html)
 SCRIPTS := $(call page_files,assets/*.js)
 STYLES := $(call page_files,styles/*.css) $(call page_files,assets/*.css)
+INSTALL := $(BIN)/python -m scripts.engines
 DENO := DENO_NO_UPDATE_CHECK=1 $(BIN)/deno --quiet
 # Many tests wait for engines and processes, so three at once keep two cores busy. A file stays in one process, and
 # files whose tests may take long come first (tests/conftest.py).
@@ -45,26 +46,25 @@ $(DEV): requirements-dev.lock requirements.lock pyproject.toml scripts/setup.sh
 	@sh scripts/setup.sh requirements-dev.lock
 	@touch $(RUNTIME) $@
 
-engines: $(DEV) ## install Kafka, PostgreSQL, etcd … into .engines, as far as they are missing
-	@sh scripts/engines.sh
+engines: $(DEV) ## install Kafka, PostgreSQL, etcd and the other programs of `make test` into .engines
+	@$(INSTALL) --quick
 
-clients: $(DEV) ## install API client generators and the pages' accessibility checker into .engines, for their tests
-	@sh scripts/clients.sh
+clients: $(DEV) ## install the generators of API clients into .engines, for their tests
+	@$(INSTALL) clients java
 
-release-tools: $(DEV) ## install what builds releases and checks the files in deploy/ into .engines
-	@sh scripts/release-tools.sh
+tools: $(DEV) ## install the programs of all tests into .engines, slow ones too (SOME="nginx caddy": only these)
+	@$(INSTALL) $(SOME)
 
-# A new machine needs minutes for them, most of the time one core: so two at once.
-tools: $(DEV)
-	@sh scripts/engines.sh --place
-	@(sh scripts/clients.sh && sh scripts/release-tools.sh) & others=$$!; \
-		sh scripts/engines.sh $(SOME); engines=$$?; wait $$others && exit $$engines
+test-tools: ## install everything that tests need: Chromium and other system packages (with sudo), and `make tools`
+	@sh scripts/system-packages.sh
+	@$(MAKE) --no-print-directory tools
 
 package: $(RUNTIME) ## build only the package that servers install (the wheel) into dist/
 	@$(BIN)/python -m hatchling build --target wheel --directory dist
 
-release: release-tools ## build wheel, source, Helm chart, SBOM and checksums into dist/
-	@"$$(sh scripts/release-tools.sh --where)/bin/python" scripts/release.py
+release: $(DEV) ## build wheel, source, Helm chart, SBOM and checksums into dist/
+	@VELTRIX_REQUIRE_ENGINES=1 $(INSTALL) release
+	@.engines/release/bin/python scripts/release.py
 
 demo: $(RUNTIME) ## start the platform, let 10,000 browsers order at once, and check every answer and mail
 	@if [ -t 1 ]; then $(BIN)/veltrix demo --keep; else $(BIN)/veltrix demo; fi
@@ -141,7 +141,7 @@ test-e2e: $(DEV) ## real processes that are killed
 	$(PYTEST) tests/system/e2e
 
 bench: $(DEV) ## all benchmarks in one table
-	@sh scripts/engines.sh --bench
+	@VELTRIX_REQUIRE_ENGINES= $(INSTALL) nginx
 	@$(BIN)/python -m benchmarks
 
 bench-cluster: engines ## speed of a cluster on this machine, and where the time goes (QUICK=1: only checks that it works)
@@ -154,7 +154,7 @@ bench-simulate: $(DEV) ## simulated seconds for each CPU second, and where the t
 	@$(BIN)/python -m benchmarks.simulate $(if $(QUICK),--quick)
 
 rehearse: $(DEV) ## inject faults into a cluster under load, measure recovery (REPEAT=5, HOSTS=3 as root for network cuts)
-	@sh scripts/engines.sh --cluster
+	@$(INSTALL) --cluster
 	@$(BIN)/veltrix cluster rehearse --rate 24 --events 4 --repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
 
 provisioning: $(DEV) ## rewrite deploy/: rules, dashboards, examples (RUNBOOKS=https://… for the runbooks' address)

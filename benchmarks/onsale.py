@@ -243,7 +243,7 @@ def nginx_configuration(home: Path, port: int, backend: str) -> str:
 async def _nginx(directory: Path | None, port: int, backend: str) -> AsyncIterator[int]:
     """Run nginx, and yield its process id."""
     program = shutil.which("nginx") or shutil.which("nginx", path=f"/usr/sbin:{ROOT}/.engines/bin")
-    assert program, "nginx is not installed: run `sh scripts/engines.sh --bench`"
+    assert program, "nginx is not installed: run `make tools SOME=nginx`"
     with TemporaryDirectory(prefix="veltrix-nginx-", dir=directory) as name:
         configuration = Path(name) / "nginx.conf"
         configuration.write_text(nginx_configuration(Path(name), port, backend), encoding="utf-8")

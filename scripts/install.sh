@@ -1,6 +1,7 @@
 #!/bin/sh
 # Installs Python packages: scripts/install.sh PYTHON ARGUMENT…, with arguments of `pip install`.
 # uv needs a tenth of pip's processor time. Where it cannot get the packages, pip does it with its own settings.
+# Bytecode is compiled only with --compile.
 set -eu
 
 into=$1; shift
@@ -9,7 +10,7 @@ index=$("$tools/python" -m pip config list | sed -n "s/^[^ ]*[.]index-url='\(.*\
 [ -z "$index" ] || export UV_DEFAULT_INDEX="${UV_DEFAULT_INDEX:-$index}"
 
 if [ -x "$tools/uv" ]; then
-    "$tools/uv" pip install --quiet --compile-bytecode --python "$into" "$@" && exit
+    "$tools/uv" pip install --quiet --python "$into" "$@" && exit
     echo "uv could not; trying pip." >&2
 fi
-exec "$tools/python" -m pip --python "$into" install --quiet --disable-pip-version-check "$@"
+exec "$tools/python" -m pip --python "$into" install --quiet --disable-pip-version-check --no-compile "$@"

@@ -1,6 +1,6 @@
 """Builds a release into dist/: wheel, source, Helm chart, list of components (SBOM) and checksums.
 
-`make release` runs this in the environment of scripts/release-tools.sh. The same commit gives the same bytes:
+`make release` runs this in the environment .engines/release. The same commit gives the same bytes:
 all times are that of the commit.
 """
 

@@ -22,5 +22,7 @@ echo "Installing $lock"
 sed -n '/^uv==/,/[^\\]$/p' "$lock" >.venv/uv.txt
 .venv/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes -r .venv/uv.txt ||
     echo "There is no uv for this machine." >&2
-sh scripts/install.sh .venv/bin/python --require-hashes -r "$lock"
+# Veltrix starts quickly even where Python may write no bytecode. The development tools are mostly never imported.
+sh scripts/install.sh .venv/bin/python --compile --require-hashes -r requirements.lock
+[ "$lock" = requirements.lock ] || sh scripts/install.sh .venv/bin/python --require-hashes -r "$lock"
 sh scripts/install.sh .venv/bin/python --no-deps --no-build-isolation -e .

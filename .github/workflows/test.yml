@@ -20,6 +20,4 @@ jobs:
           fetch-depth: 0 # tests run earlier releases
           persist-credentials: false
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2 # for the engines from conda-forge
-        with: {init-shell: none}
       - run: bash .ci/run

@@ -20,7 +20,8 @@ from xml.sax.saxutils import escape
 
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import directory_for, unavailable
-from veltrix.lab.cluster.tools import CHECKOUT, Tools
+from tests.support.programs import installed
+from veltrix.lab.cluster.tools import Tools
 
 _OPTIONS = (
     "--headless=new",
@@ -460,13 +461,13 @@ def chromium(directory: Path, *, system_fonts: bool = False) -> list[str]:
     """
     program = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
     if program is None:
-        unavailable("the pages in a browser: Chromium is missing (apt-get install chromium)")
+        unavailable("Chromium")
     command = [program, *_OPTIONS, f"--user-data-dir={directory / 'browser'}"]
     if system_fonts:
         return command
     fonts = Tools.from_environment().engines_directory / "fonts" / "dejavu"
     if not any(fonts.rglob("DejaVuSans.ttf")):
-        unavailable("the pages in a browser: the DejaVu fonts are missing (make engines gets them)")
+        unavailable("fonts")
     config = directory / "fonts.conf"
     config.write_text(_FONT_CONFIG.format(fonts=escape(str(fonts)), cache=escape(str(directory / "fonts"))))
     return ["env", f"FONTCONFIG_FILE={config}", *command]
@@ -539,10 +540,5 @@ def browser(directory: Path, *options: str, system_fonts: bool = False) -> Itera
 
 @lru_cache
 def axe() -> str:
-    """Return the source of axe-core, which `make clients` installs."""
-    script = ["sh", str(CHECKOUT / "scripts/clients.sh"), "--where"]
-    tools = Path(subprocess.run(script, check=True, capture_output=True, text=True).stdout.strip())
-    path = tools / "node_modules/axe-core/axe.min.js"
-    if not path.exists():
-        unavailable("axe-core is missing (make clients gets it)")
-    return path.read_text(encoding="utf-8")
+    """Return the source of axe-core."""
+    return (installed("axe") / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8")

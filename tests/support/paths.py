@@ -4,6 +4,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 SOURCE = ROOT / "src" / "veltrix"
+DEPLOY = ROOT / "deploy"
 SUPPORT = ROOT / "tests" / "support"
 GOLDEN = ROOT / "tests" / "golden"
 RELEASED = ROOT / "tests" / "released"

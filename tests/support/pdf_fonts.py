@@ -9,8 +9,8 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.support.engines import unavailable
-from tests.support.paths import ROOT, SUPPORT
+from tests.support.paths import SUPPORT
+from tests.support.programs import installed
 from veltrix.printing import typesetting
 from veltrix.printing.typesetting import font_folders
 
@@ -22,8 +22,7 @@ def pytest_configure():
 @contextmanager
 def system_fonts():
     """Let Veltrix search for fonts and find DejaVu, Noto and WenQuanYi, as on a server."""
-    if not (ROOT / ".engines/fonts/scripts").exists():
-        unavailable("the fonts Noto and WenQuanYi")
+    installed("fonts")
     with (
         patch.dict(os.environ, FONTCONFIG_FILE=str(SUPPORT / "pdf_fonts.conf")),
         patch.object(typesetting, "font_folders", font_folders),

@@ -210,7 +210,7 @@ def _run(name: str, directory: Path, finished: threading.Event) -> None:
         try:
             result = _start(name, directory, stack, finished)
         except EngineMissing as missing:
-            result = {"missing": str(missing)}
+            result = {"missing": missing.engine}
         except Exception as error:
             result = {"failure": f"cannot be started: {error!r}"}
         unfinished = directory / f"{name}.unfinished"

@@ -4,8 +4,7 @@ import tomllib
 
 import yaml
 
-from tests.support.deploy.tools import DEPLOY
-from tests.support.paths import ROOT
+from tests.support.paths import DEPLOY, ROOT
 
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
 

@@ -1,6 +1,6 @@
 """Checks of the systemd unit files."""
 
-from tests.support.deploy.tools import DEPLOY
+from tests.support.paths import DEPLOY
 
 
 def test_service_unit_does_not_restrict_proc_with_proc_subset():

@@ -21,7 +21,7 @@ from tests.support.docs.server.debian import install
 from tests.support.docs.server.machine import build_wheel
 from tests.support.engines import free_port, listens, running
 from tests.support.paths import ROOT
-from tests.support.replica.storage import program
+from tests.support.programs import program
 from veltrix.lab.rehearsal.provider import Provider, running_provider
 from veltrix.ops.cluster_files.credentials import Credentials, Tls, write_private
 

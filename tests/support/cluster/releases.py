@@ -30,7 +30,7 @@ def check_out(commit, directory, *folders):
         check=False,
     )
     if result.returncode:
-        unavailable(f"the upgrade from {commit} needs a checkout with history: git fetch --unshallow")
+        unavailable("the Git history, which a shallow clone lacks")
     with zipfile.ZipFile(io.BytesIO(result.stdout)) as archive:
         archive.extractall(directory)
     return directory

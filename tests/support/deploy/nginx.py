@@ -2,8 +2,9 @@
 
 from pathlib import Path
 
-from tests.support.deploy.tools import DEPLOY, tools
 from tests.support.engines import free_port
+from tests.support.paths import DEPLOY
+from tests.support.programs import program
 
 
 def nginx(
@@ -33,7 +34,7 @@ def nginx(
         f"daemon off; master_process off; pid {directory}/pid; error_log stderr; events {{}}\n"
         f"http {{ access_log off; {temp_paths} include {directory}/veltrix.conf; }}\n"
     )
-    return [str(tools() / "bin" / "nginx-wheel"), "-c", str(main), "-e", "stderr"]
+    return [program("nginx"), "-c", str(main), "-e", "stderr"]
 
 
 def replace_all(text, changes):

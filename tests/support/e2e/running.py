@@ -46,7 +46,7 @@ def small_disk(directory: Path, mib: int) -> Iterator[Path]:
     directory.mkdir()
     mount = ["mount", "-t", "tmpfs", "-o", f"size={mib}m", "none", str(directory)]
     if subprocess.run(mount, check=False, capture_output=True).returncode:
-        unavailable("a full disk: mounting one needs root")
+        unavailable("root, to mount a small disk")
     try:
         yield directory
     finally:

@@ -20,6 +20,7 @@ from pathlib import Path
 from tests.support.engines import free_port, listens, unavailable
 from tests.support.notification.mail_server import certificate
 from tests.support.platform import POLL_S
+from tests.support.programs import installed
 
 DOMAIN = "club.example.org"
 PASSWORD = "grüß dich"
@@ -153,11 +154,10 @@ class MailHost:
 
 
 @contextmanager
-def running_mail_host(engines: Path) -> Iterator[MailHost]:
-    if not (engines / "stamps" / "mail-servers").exists():
-        unavailable("mail: Postfix and Dovecot are missing (make engines unpacks them)")
+def running_mail_host() -> Iterator[MailHost]:
+    programs = installed("mail-servers").resolve() / "usr"
     if os.geteuid() != 0:
-        unavailable("mail: Postfix needs root")
+        unavailable("root, to run Postfix")
     with ExitStack() as stack:
         home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="veltrix-mail-", dir="/tmp")))
         host = MailHost(home, certificate(home)[1])
@@ -168,7 +168,7 @@ def running_mail_host(engines: Path) -> Iterator[MailHost]:
         ):
             script = f'mount -t overlay overlay -o "lowerdir=$0:/usr" /usr && {command}'
             unshare = ["unshare", "--mount", "--pid", "--fork", "--kill-child"]
-            process = subprocess.Popen([*unshare, "sh", "-c", script, engines.resolve() / "debian" / "usr"])
+            process = subprocess.Popen([*unshare, "sh", "-c", script, programs])
             stack.callback(process.wait)
             stack.callback(process.kill)
             while not listens("127.0.0.1", port):

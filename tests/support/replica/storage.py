@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import shutil
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
@@ -14,22 +13,14 @@ import httpx
 from cryptography.hazmat.primitives import serialization as keys
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from tests.support.engines import free_port, listens, running, unavailable
-from tests.support.paths import ROOT
+from tests.support.engines import free_port, listens, running
+from tests.support.programs import PATH, installed, program
 
-PATH = f"{ROOT / '.engines/bin'}{os.pathsep}{os.environ['PATH']}"
 _ACCESS_KEY, _SECRET = "tickets", "only-$for-tests"
 
 
-def program(name: str) -> str:
-    return shutil.which(name, path=PATH) or unavailable(f"{name} is missing; run make engines")
-
-
 def path_with_old_litestream() -> str:
-    folder = ROOT / ".engines/litestream/bin"
-    if not (folder / "litestream").exists():
-        unavailable("Litestream 0.5.10 is missing; run make engines")
-    return f"{folder}{os.pathsep}{PATH}"
+    return f"{installed('old-litestream') / 'bin'}{os.pathsep}{PATH}"
 
 
 def replica_settings(url: object, **overrides: object) -> dict[str, str]:

@@ -25,7 +25,8 @@ from tests.support.docs import pages
 from tests.support.e2e.running import person
 from tests.support.engines import unavailable
 from tests.support.paths import SUPPORT
-from veltrix.lab.cluster.tools import CHECKOUT, EngineMissing, Tools
+from tests.support.programs import PATH, installed
+from veltrix.lab.cluster.tools import EngineMissing, Tools
 
 FLOWS = SUPPORT / "clients" / "flows"
 SPECTRAL_CONFIG = "extends: ['spectral:oas']\n"
@@ -45,14 +46,14 @@ class ClientWorkspace:
     def __init__(self, directory: Path, tools: Path) -> None:
         self.directory = directory
         self.tools = tools
-        self.python, self.node = str(tools / "bin/python"), str(tools / "bin/node")
+        self.python, self.node = str(tools / "bin/python"), str(installed("node") / "bin/node")
         (directory / "node_modules").symlink_to(tools / "node_modules")
         (directory / "package.json").write_text('{"type": "module"}')
 
     def run(self, *command: str) -> str:
         """Run a command and return its output. Fail the test if the command fails."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
-        path = f"{self.tools / 'bin'}{os.pathsep}{os.environ['PATH']}"
+        path = f"{self.tools / 'bin'}{os.pathsep}{PATH}"
         result = subprocess.run(
             command,
             cwd=self.directory,
@@ -85,11 +86,7 @@ def server():
 
 @pytest.fixture
 def workspace(tmp_path: Path, server: Server) -> ClientWorkspace:
-    script = ["sh", str(CHECKOUT / "scripts/clients.sh"), "--where"]
-    tools = Path(subprocess.run(script, check=True, capture_output=True, text=True).stdout.strip())
-    if not (tools / "complete").exists():
-        unavailable("generators of API clients are missing (make clients gets them)")
-    prepared = ClientWorkspace(tmp_path, tools)
+    prepared = ClientWorkspace(tmp_path, installed("clients"))
     (tmp_path / "openapi.json").write_bytes(httpx.get(f"{server.url}/openapi.json").content)
     return prepared
 

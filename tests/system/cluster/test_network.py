@@ -59,7 +59,7 @@ for _ in range(5):  # the first may be lost while addresses are looked up
 @pytest.fixture(scope="module")
 def _require_network_namespaces():
     if reason := unavailable_reason():
-        unavailable(f"test hosts: {reason}")
+        unavailable(f"network namespaces ({reason})")
 
 
 @pytest.fixture(scope="module")

@@ -12,8 +12,9 @@ import pytest
 from tests.support.conformance.payment_examples import checkout_request
 from tests.support.conformance.provider_harnesses import DoubleHarness
 from tests.support.conformance.provider_tour import record_exchanges
-from tests.support.engines import free_port, running, unavailable
+from tests.support.engines import free_port, running
 from tests.support.payments.account_checks import NOTICE_URL, make_check
+from tests.support.programs import installed
 from veltrix.adapters.payment_providers.stripe import VERSION, Stripe
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.check.steps import CheckRun
@@ -22,11 +23,8 @@ TYPES = {"object": dict, "array": list, "string": str, "integer": int, "boolean"
 
 
 @pytest.fixture
-def stripe_mock_path(engine_tools):
-    path = engine_tools.engines_directory / "bin/stripe-mock"
-    if not path.exists():
-        unavailable("Stripe's mock is missing (make engines builds it)")
-    return path
+def stripe_mock_path():
+    return installed("stripe-mock") / "stripe-mock"
 
 
 @pytest.fixture
@@ -42,7 +40,7 @@ def stripe_openapi(stripe_mock_path):
 def stripe_mock_url(tmp_path, stripe_mock_path):
     """The URL of a running stripe-mock, which is stateless and rejects unknown parameters.
 
-    Its version in `scripts/engines.sh` must match the API version in `VERSION`: change both together.
+    Its version in `scripts/engines` must match the API version in `VERSION`: change both together.
     """
     address, https_address = (f"127.0.0.1:{free_port()}" for _ in range(2))  # the default is all interfaces
     command = [

@@ -12,10 +12,11 @@ from tests.support.browser import browser
 from tests.support.console.browsing import running_console
 from tests.support.console.door_page import scan, wait_on_page
 from tests.support.deploy.nginx import nginx, replace_all
-from tests.support.deploy.tools import DEPLOY, tools
 from tests.support.e2e.running import until
 from tests.support.engines import free_port, running
+from tests.support.paths import DEPLOY
 from tests.support.platform import order_body
+from tests.support.programs import program
 from tests.support.serving import served_app
 from veltrix.domain import limits
 from veltrix.texts import texts
@@ -36,7 +37,7 @@ def caddy_command(directory, port, backend_address):
         "127.0.0.1:8080": backend_address,
     }
     (directory / "Caddyfile").write_text(replace_all((DEPLOY / "proxies" / "Caddyfile").read_text(), changes))
-    return [str(tools() / "bin" / "caddy"), "run", "--config", str(directory / "Caddyfile")]
+    return [program("caddy"), "run", "--config", str(directory / "Caddyfile")]
 
 
 @pytest.fixture(params=[nginx, caddy_command])

@@ -9,8 +9,8 @@ import sys
 import pytest
 import yaml
 
-from tests.support.deploy.tools import DEPLOY, tools
-from tests.support.paths import SUPPORT
+from tests.support.paths import DEPLOY, SUPPORT
+from tests.support.programs import installed, program
 
 pytestmark = pytest.mark.slow
 
@@ -34,10 +34,11 @@ VALUE_SETS = {
 
 
 def render(values):
-    """Render the chart with the Helm that scripts/release-tools.sh installs."""
+    """Lint, render and validate the chart."""
     command = [
-        str(tools() / "bin" / "python"),
+        str(installed("release") / "bin/python"),
         str(SUPPORT / "deploy" / "render_chart.py"),
+        program("helm"),
         str(CHART),
     ]
     return subprocess.run([*command, json.dumps(values)], capture_output=True, text=True, check=False)

@@ -8,8 +8,9 @@ import sys
 import pytest
 import yaml
 
-from tests.support.deploy.tools import DEPLOY, tools
 from tests.support.engines import unavailable
+from tests.support.paths import DEPLOY
+from tests.support.programs import program
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 
 FOLDER = DEPLOY / "compose"
@@ -60,7 +61,7 @@ def test_one_shot_services_have_no_dependencies():
 
 
 def test_caddy_accepts_its_file():
-    caddy = [str(tools() / "bin" / "caddy"), "adapt", "--config", str(FOLDER / "Caddyfile")]
+    caddy = [program("caddy"), "adapt", "--config", str(FOLDER / "Caddyfile")]
     adapted = subprocess.run(caddy, capture_output=True, text=True, check=True).stdout
     assert '"registration:8080"' in adapted
     assert '"fields":{"request":{"filter":"delete"}}' in adapted, "its log would have private links"

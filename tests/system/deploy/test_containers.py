@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.deploy import podman
-from tests.support.deploy.tools import tools
 from tests.support.engines import unavailable
 from tests.support.paths import ROOT
+from tests.support.programs import installed, program
 
 BASE_PACKAGES = "ca-certificates,python3,python3-venv,python3-aiosmtpd"
 HOST_MOUNTS = ("/etc/ssl/certs", "/etc/pip.conf", "/etc/conda")  # the host's package sources
@@ -53,7 +53,7 @@ def storage():
     """A podman storage directory whose only image is a minimal Debian, `localhost/base`."""
     missing = [tool for tool in REQUIRED_TOOLS if shutil.which(tool, path=TOOL_PATH) is None]
     if missing or os.geteuid() != 0:
-        unavailable(f"the containers: that needs root, and {' and '.join(missing) or 'has all tools'}")
+        unavailable(", ".join(missing) or "root, to run containers")
     directory = Path(tempfile.mkdtemp(prefix="veltrix-test-containers-", dir="/var/tmp"))
     base = directory / "base"
     run("debootstrap", "--variant=minbase", f"--include={BASE_PACKAGES}", "bookworm", str(base))
@@ -94,7 +94,7 @@ def test_image_has_a_version_label_a_health_check_and_a_non_root_user(storage, i
 @pytest.mark.usefixtures("image")
 def test_people_register_in_containers(storage, tmp_path):
     """The image serves alone, and behind Caddy with the compose file, whose mailbox gets the mail."""
-    shutil.copy(tools() / "bin" / "caddy", tmp_path / "caddy")
+    shutil.copy(program("caddy"), tmp_path / "caddy")
     for name, command in STAND_IN_IMAGES.items():
         lines = ["FROM localhost/base", "COPY caddy /usr/bin/", f"CMD {json.dumps(command.split())}"]
         (tmp_path / "Dockerfile").write_text("\n".join(lines))
@@ -102,7 +102,7 @@ def test_people_register_in_containers(storage, tmp_path):
     wrapper = tmp_path / "podman"
     wrapper.write_text(f'#!/bin/sh\nexec {sys.executable} {podman.__file__} {storage} "$@"\n')
     wrapper.chmod(0o755)
-    compose = f"{tools()}/bin/podman-compose --podman-path {wrapper}"
+    compose = f"{installed('release')}/bin/podman-compose --podman-path {wrapper}"
     script = str(Path(podman.__file__).with_name("containers.sh"))
     output = run("unshare", "--net", "bash", script, str(wrapper), compose)
     assert "The deployment works" in output

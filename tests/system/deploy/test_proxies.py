@@ -12,9 +12,10 @@ import pytest
 
 from tests.support.conformance.certificates import Authority
 from tests.support.deploy.nginx import nginx, replace_all
-from tests.support.deploy.tools import DEPLOY, tools
 from tests.support.e2e.running import ServerProcess, key_of, person, until
 from tests.support.engines import free_port, running
+from tests.support.paths import DEPLOY
+from tests.support.programs import program
 
 PATH = "/tickets"
 
@@ -36,7 +37,7 @@ def caddy(directory, port, backend, certificate):
     )  # fmt: skip
     options = f"admin off\nauto_https off\nstorage file_system {directory}\ndefault_bind 127.0.0.1"
     (directory / "Caddyfile").write_text(replace_all(text, {"\n{\n": f"\n{{\n{options}\n"}))
-    return [str(tools() / "bin" / "caddy"), "run", "--config", str(directory / "Caddyfile")]
+    return [program("caddy"), "run", "--config", str(directory / "Caddyfile")]
 
 
 def traefik(directory, port, backend, certificate):
@@ -57,7 +58,7 @@ def traefik(directory, port, backend, certificate):
         "providers": {"file": {"filename": str(directory / "veltrix.yml")}},
     }
     (directory / "traefik.yml").write_text(json.dumps(static))
-    return [str(tools() / "bin" / "traefik"), f"--configFile={directory}/traefik.yml"]
+    return [program("traefik"), f"--configFile={directory}/traefik.yml"]
 
 
 class ProxiedPlatform(ServerProcess):

@@ -12,9 +12,9 @@ from importlib.metadata import version
 import pytest
 from packaging.requirements import Requirement
 
-from tests.support.deploy.tools import tools
 from tests.support.docs.server.machine import build_wheel
 from tests.support.paths import ROOT
+from tests.support.programs import installed
 
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
 
@@ -25,7 +25,7 @@ def test_a_release_is_complete_and_reproducible(tmp_path):
     checksums = []
     for name in ("one", "two"):
         command = [
-            str(tools() / "bin" / "python"),
+            str(installed("release") / "bin/python"),
             str(ROOT / "scripts" / "release.py"),
             str(tmp_path / name),
         ]

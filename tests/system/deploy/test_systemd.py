@@ -10,8 +10,8 @@ import sys
 import pytest
 
 from tests.support.clock import HANG_TIMEOUT_S
-from tests.support.deploy.tools import DEPLOY
 from tests.support.engines import unavailable
+from tests.support.paths import DEPLOY
 
 UNITS = sorted(path for path in (DEPLOY / "systemd").iterdir() if path.suffix != ".toml")
 EXPOSURE_MAX = 2.0  # of 10, as systemd counts
@@ -21,7 +21,7 @@ EXPOSURE_MAX = 2.0  # of 10, as systemd counts
 def analyze():
     """A function that runs systemd-analyze and returns its output."""
     if shutil.which("systemd-analyze") is None:
-        unavailable("the systemd units: there is no systemd-analyze (apt-get install systemd)")
+        unavailable("systemd-analyze")
 
     def run(*arguments):
         result = subprocess.run(["systemd-analyze", *arguments], capture_output=True, text=True, check=False)

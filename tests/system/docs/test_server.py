@@ -14,9 +14,8 @@ from tests.support.docs import pages
 from tests.support.docs.server.commands import commands
 from tests.support.docs.server.debian import HERE, debian, install, start
 from tests.support.docs.server.machine import build_wheel
-from tests.support.engines import unavailable
 from tests.support.paths import ROOT
-from tests.support.replica.storage import program as engine
+from tests.support.programs import installed, program
 from veltrix.ops.server_setup.plan import PACKAGES
 
 START_FAKE_SERVERS = """
@@ -62,14 +61,11 @@ find /var/lib/veltrix ! -user veltrix | sed 's/^/not of the service: /'
 """
 
 
-def install_pebble(system, engine_tools):
+def install_pebble(system):
     """Install Pebble, a test ACME server like Let's Encrypt, and configure Caddy to use it."""
-    program = engine_tools.engines_directory / "bin" / "pebble"
-    if not program.exists():
-        unavailable("certificates: Pebble is missing (make engines builds it)")
     folder = system / "root" / "authority"
     folder.mkdir()
-    shutil.copy(program, folder)
+    shutil.copy(installed("pebble") / "usr/bin/pebble", folder)
     Authority(folder).issue("pebble")
     settings = {
         "listenAddress": "127.0.0.1:14000",
@@ -92,7 +88,7 @@ def install_pebble(system, engine_tools):
 
 @pytest.mark.slow
 @pytest.mark.timeout(5400)
-def test_guide_installs_updates_and_restores_a_server(tmp_path, engine_tools):
+def test_guide_installs_updates_and_restores_a_server(tmp_path):
     with debian(tmp_path / "debian") as system:
         home = system / "root"
         wheel = build_wheel(ROOT, home)
@@ -100,8 +96,8 @@ def test_guide_installs_updates_and_restores_a_server(tmp_path, engine_tools):
         update, rollback = commands("operators/updating.md", wheel.name)
         # The running machine has no network, so the downloads of `veltrix setup` are made beforehand.
         install(system, f"{installation}\napt-get install --yes --download-only {' '.join(PACKAGES)}")
-        shutil.copy(engine("litestream"), system / "usr/local/bin")
-        install_pebble(system, engine_tools)
+        shutil.copy(program("litestream"), system / "usr/local/bin")
+        install_pebble(system)
         shutil.copy(HERE / "mailbox.py", home)
         (system / "etc" / "hosts").write_text("127.0.0.1 localhost tickets.example.org mail.example.org\n")
         setup = setup.strip() + LOCAL_MAIL  # the later options win

@@ -61,7 +61,7 @@ def extract_previous_release(folder):
     command = ["git", "archive", "--format=zip", RELEASES[PREVIOUS]]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     if result.returncode:
-        unavailable(f"the update from {PREVIOUS} needs a checkout with history: git fetch --unshallow")
+        unavailable("the Git history, which a shallow clone lacks")
     with zipfile.ZipFile(io.BytesIO(result.stdout)) as archive:
         archive.extractall(folder)
 

@@ -21,7 +21,7 @@ from tests.support.paths import SUPPORT
 @pytest.fixture(autouse=True)
 def _strace():
     if shutil.which("strace") is None:
-        unavailable("fsync before acknowledgement: strace is missing (apt-get install strace)")
+        unavailable("strace")
 
 
 async def _trace_appends(directory: Path, synchronous: str) -> tuple[int, int]:

@@ -11,20 +11,19 @@ import httpx
 import pytest
 
 from tests.support.e2e.running import ServerProcess, key_of, person
-from tests.support.engines import answers_http, free_port, running, unavailable
+from tests.support.engines import answers_http, free_port, running
 from tests.support.observability.prometheus_server import prometheus, until
 from tests.support.observability.troubles import ALERT_TIMEOUT_S, FaultInjectingShop, FaultyStripe
+from tests.support.programs import installed
 from veltrix.observability.prometheus import Target
 
 
 @pytest.fixture
-def topic(engine_tools, tmp_path):
+def topic(tmp_path):
     """The URL of a topic on a local ntfy server."""
-    program = engine_tools.engines_directory / "bin/ntfy"
+    program = installed("ntfy") / "bin/ntfy"
     config = tmp_path / "ntfy.yml"
     address = f"127.0.0.1:{free_port()}"
-    if not program.exists():
-        unavailable("ntfy is missing (make engines installs it)")
     config.write_text(f'listen-http: "{address}"\n')
     with running([str(program), "serve", "--config", str(config)], tmp_path / "log") as process:
         process.wait_until(lambda: answers_http(f"http://{address}/v1/health"), "ntfy")

@@ -1,6 +1,5 @@
-"""Validates invoices as PDF/A-3b with veraPDF, which is downloaded from Maven and cached in .engines."""
+"""Validates invoices as PDF/A-3b with veraPDF."""
 
-import shutil
 import subprocess
 from dataclasses import replace
 from random import Random
@@ -8,10 +7,9 @@ from random import Random
 import pytest
 from msgspec import structs
 
-from tests.support.engines import unavailable
-from tests.support.invoices.maven import jars_of
 from tests.support.invoices.random_invoices import NAMES_BY_SCRIPT, any_invoice
 from tests.support.paths import SUPPORT
+from tests.support.programs import installed, program
 from veltrix.formatting.formats import STANDARD_LANGUAGES
 from veltrix.invoices.branding import branding_template_data
 from veltrix.invoices.content import InvoiceParty
@@ -24,9 +22,8 @@ INVOICES_PER_LANGUAGE = 4
 
 def broken_rules(files):
     """Return the rule violations that veraPDF reports for these files."""
-    if not shutil.which("javac"):
-        unavailable("veraPDF: that needs a JDK (apt-get install default-jdk-headless)")
-    java = ["java", "-cp", f"{jars_of(VERAPDF_DIR)}/*", str(VERAPDF_DIR / "CheckPdfA.java"), *map(str, files)]
+    jars = installed("verapdf")
+    java = [program("java"), "-cp", f"{jars}/*", str(VERAPDF_DIR / "CheckPdfA.java"), *map(str, files)]
     lines = subprocess.run(java, check=True, capture_output=True, text=True, timeout=600).stdout.splitlines()
     assert lines[-1] == str(len(files))
     return lines[:-1]

@@ -20,9 +20,8 @@ from tests.support.invoices.electronic import (
     documents_of_all_kinds,
     rule_set,
 )
-from tests.support.invoices.maven import jars_of
 from tests.support.invoices.random_invoices import any_invoice
-from tests.support.paths import SUPPORT
+from tests.support.programs import installed
 from veltrix.invoices.branding import branding_template_data
 from veltrix.invoices.content import InvoiceParty, Profile
 from veltrix.invoices.layout import electronic_of, render_input_of
@@ -43,7 +42,7 @@ def random_xrechnung(random):
 
 async def test_documents_obey_the_official_rules(tmp_path):
     """Warnings count as violations. If the seller has no contact details, documents are plain EN 16931."""
-    (jar,) = jars_of(SUPPORT / "invoices" / "xrechnung").glob("*.jar")
+    (jar,) = installed("xrechnung").glob("*.jar")
     with zipfile.ZipFile(jar) as archive:
         stylesheet = archive.extract(STYLESHEET, tmp_path)
     random = Random(6)

@@ -13,8 +13,8 @@ from veltrix.domain import limits
 
 
 @pytest.fixture(scope="module")
-def mail_host(engine_tools):
-    with running_mail_host(engine_tools.engines_directory) as started:
+def mail_host():
+    with running_mail_host() as started:
         yield started
 
 

@@ -69,7 +69,7 @@ def test_litestream_is_installed_only_with_the_pinned_checksum(tmp_path, monkeyp
 
 
 @pytest.mark.parametrize(
-    "file", ["scripts/engines.sh", "deploy/image/Dockerfile", "docs/operators/server.md"]
+    "file", ["scripts/engines/catalogue.py", "deploy/image/Dockerfile", "docs/operators/server.md"]
 )
 def test_litestream_version_matches_in_scripts_image_and_manual(file):
     assert litestream.RELEASE in (ROOT / file).read_text("utf-8")

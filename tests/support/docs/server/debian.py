@@ -33,7 +33,7 @@ def debian(system: Path) -> Iterator[Path]:
     """Install Debian into the given directory, and delete it after the block."""
     missing = [tool for tool in REQUIRED_TOOLS if shutil.which(tool) is None]
     if missing or os.geteuid() != 0:
-        unavailable(f"a Debian with systemd: that needs root, and {' and '.join(missing) or 'has all tools'}")
+        unavailable(", ".join(missing) or "root, to run containers")
     system.mkdir()
     system.chmod(0o755)  # it is the root directory of all users
     try:

@@ -17,7 +17,7 @@ LIBRARIES = "/opt/libraries"
 def needs_root() -> None:
     """Skip the test unless it runs as root on Debian or Ubuntu."""
     if os.geteuid() != 0 or shutil.which("unshare") is None or not Path("/etc/debian_version").exists():
-        unavailable("the commands of docs/operators/index.md: only root on Debian or Ubuntu can try them")
+        unavailable("root on Debian or Ubuntu, to follow the server guide")
 
 
 def build_wheel(source: Path, folder: Path) -> Path:

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from tests.support.cluster.guide import write_inputs
-from tests.support.replica.storage import program
+from tests.support.programs import program
 from veltrix.ops.cluster_files.hosts import write_archives
 from veltrix.ops.cluster_files.inputs import read_inputs
 

@@ -18,9 +18,10 @@ import pytest
 
 from tests.support.e2e.running import until
 from tests.support.observability.chat import Chat
+from tests.support.programs import PATH
 from tests.support.replica.disaster import replicated_sale
 from tests.support.replica.machine import running_machine
-from tests.support.replica.storage import PATH, path_with_old_litestream, replica_settings, running_s3_server
+from tests.support.replica.storage import path_with_old_litestream, replica_settings, running_s3_server
 from tests.support.serving import served_app
 
 MAX_DATA_LOSS_S = 2

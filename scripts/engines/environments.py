@@ -1,0 +1,52 @@
+"""Installs Python and npm packages into environments of their own."""
+
+import os
+import shutil
+import sys
+from pathlib import Path
+
+from scripts.engines.commands import run, works_unprivileged
+from scripts.engines.directory import CHECKOUT, ENGINES, publish
+
+PATRONI = "4.1.5"
+PATRONI_PINS = f"""
+patroni[etcd3]=={PATRONI} psycopg[binary]==3.3.9
+certifi==2026.10.18 charset-normalizer==3.5.2 click==8.5.1 dnspython==2.9.2 idna==3.20 prettytable==3.18.0
+psutil==7.2.2 py-consul==1.8.0 python-dateutil==4.0.0 python-etcd==0.4.5 PyYAML==6.0.3 requests==2.34.2
+typing_extensions==4.16.0 tzdata==2026.6 urllib3==2.8.0 wcwidth==0.9.4 ydiff==1.4.2
+"""
+
+
+def install_python_lock(folder: Path, lock: Path) -> None:
+    """Make the folder a virtual environment with the packages of a lock."""
+    _create(folder, sys.executable, "--require-hashes", "-r", lock)
+
+
+def install_npm_lock(folder: Path, project: Path) -> None:
+    """Install the locked packages of an npm project into the folder's node_modules."""
+    for name in ("package.json", "package-lock.json"):
+        shutil.copy(project / name, folder)
+    node = ENGINES / "node/bin"
+    options = ("--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier", "--loglevel=error")
+    run(node / "npm", "ci", *options, cwd=folder, PATH=f"{node}{os.pathsep}{os.environ['PATH']}")
+
+
+def fetch_patroni(folder: Path) -> None:
+    """Install Patroni for an unprivileged user, who cannot write bytecode there later."""
+    _create(folder, _unprivileged_python(folder), "--compile", *PATRONI_PINS.split())
+    publish(folder / "bin/patroni")
+
+
+def _create(folder: Path, python: str | Path, *packages: str | Path) -> None:
+    run(python, "-m", "venv", "--without-pip", folder)
+    run("sh", CHECKOUT / "scripts/install.sh", folder / "bin/python", *packages)
+
+
+def _unprivileged_python(folder: Path) -> Path:
+    """Return a Python that Patroni's user can run. If there is none, copy ours into the folder."""
+    for python in (Path("/usr/bin/python3"), Path("/usr/local/bin/python3"), Path(sys.executable).resolve()):
+        if works_unprivileged(python, "-c", "import sys, venv; sys.exit(sys.version_info < (3, 10))"):
+            return python
+    unneeded = shutil.ignore_patterns("test", "__pycache__", "site-packages")
+    shutil.copytree(sys.base_prefix, folder / "python", symlinks=True, ignore=unneeded)
+    return folder / f"python/bin/python3.{sys.version_info.minor}"
