@@ -10,7 +10,7 @@ from threading import Lock
 from scripts import engines
 from scripts.engines import directory
 from scripts.engines.catalogue import CLUSTER, QUICK, TOOLS
-from scripts.engines.commands import Failed
+from scripts.engines.commands import Failed, interrupted
 from scripts.engines.tool import Tool
 
 PARALLEL = 6
@@ -34,6 +34,9 @@ class Installation:
                 self._results[tool.name] = pool.submit(self._install, tool)
             for result in self._results.values():
                 result.result()
+        except KeyboardInterrupt:
+            interrupted.set()
+            raise
         finally:
             pool.shutdown(cancel_futures=True)
 

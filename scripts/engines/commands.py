@@ -7,10 +7,12 @@ import subprocess
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
-from threading import Lock
+from threading import Event, Lock
 from typing import TypeVar
 
 T = TypeVar("T")
+interrupted = Event()
+"""Set after Ctrl+C, so that the steps that are under way start no further command."""
 
 
 class Failed(Exception):
@@ -19,6 +21,8 @@ class Failed(Exception):
 
 def run(*command: str | Path, cwd: Path | None = None, **variables: str | Path) -> str:
     """Return the output of a command, which gets additional environment variables. Raises `Failed`."""
+    if interrupted.is_set():
+        raise Failed("interrupted")
     done = subprocess.run(
         command,
         cwd=cwd,
