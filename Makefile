@@ -21,7 +21,7 @@ STYLES := $(call page_files,styles/*.css) $(call page_files,assets/*.css)
 INSTALL := $(BIN)/python -m scripts.engines
 DENO := DENO_NO_UPDATE_CHECK=1 $(BIN)/deno --quiet
 # Many tests wait for engines and processes, so three at once keep two cores busy. A file stays in one process, and
-# files whose tests may take long come first (tests/conftest.py).
+# tests/conftest.py orders the files.
 ALONGSIDE = -n $(or $(JOBS),3) --dist loadfile --no-loadscope-reorder
 # Tests start hundreds of Python processes. Without bytecode, each would compile everything anew.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest
@@ -101,13 +101,14 @@ test-quick: JOBS ?= 2
 test-quick: lint ## before every commit: lint, the rules, each package's main behaviour, one purchase (two minutes)
 	$(PYTEST) @tests/quick.txt $(ALONGSIDE) -m "not slow"
 
-test: ## both suites, as in continuous integration (JOBS=1: in one process instead of three)
-	@$(MAKE) --no-print-directory --keep-going lint test-unit test-system
+test: $(DEV) ## lint and both suites, as in continuous integration (JOBS=1: in one process instead of three)
+	@lint=passed; $(MAKE) --no-print-directory --keep-going lint || lint=FAILED; \
+		$(MAKE) --no-print-directory engines && $(PYTEST) tests $(ALONGSIDE) -m "not slow"; tests=$$?; \
+		echo "Lint and types: $$lint"; [ $$lint = passed ] && exit $$tests
 
 test-fast: lint test-unit ## lint, types and all tests that need no browser, engine or other process
 
-test-system: $(DEV) ## the tests that need a browser, an engine or another process; installs the engines
-	@$(MAKE) --no-print-directory tools SOME=--quick
+test-system: engines ## the tests that need a browser, an engine or another process
 	$(PYTEST) tests/system $(ALONGSIDE) --durations=10 -m "not slow"
 
 test-full: tools ## all tests, slow ones too, with every planted bug and fault and more examples (about two hours)
@@ -140,9 +141,11 @@ test-outages: engines ## races, long outages and a restore while people pay, on 
 test-e2e: $(DEV) ## real processes that are killed
 	$(PYTEST) tests/system/e2e
 
-bench: $(DEV) ## all benchmarks in one table
+README_FIGURES := journey onsale paid --rounds 2 --typing 10 --buyers 400
+bench: $(DEV) ## measure the README's figures, within ten minutes (ALL=1: every benchmark, in up to two hours)
 	@VELTRIX_REQUIRE_ENGINES= $(INSTALL) nginx
-	@$(BIN)/python -m benchmarks
+	@$(BIN)/veltrix demo
+	@$(BIN)/python -m benchmarks $(if $(ALL),,$(README_FIGURES))
 
 bench-cluster: engines ## speed of a cluster on this machine, and where the time goes (QUICK=1: only checks that it works)
 	@$(BIN)/python -m benchmarks.cluster $(if $(QUICK),--quick)

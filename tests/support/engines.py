@@ -157,10 +157,10 @@ def answers_http(url: str) -> bool:
 
 
 def unavailable(missing: EngineMissing | str) -> NoReturn:
-    """Skip the test and report the missing engine in the summary, or fail if engines are required."""
+    """Skip the test and name what is missing in the summary, or fail if engines are required."""
     if REQUIRED:
         pytest.fail(f"VELTRIX_REQUIRE_ENGINES: {missing}", pytrace=False)
-    pytest.skip(f"{MISSING}{missing}")
+    pytest.skip(f"{MISSING}{missing.engine if isinstance(missing, EngineMissing) else missing}")
 
 
 def pytest_configure() -> None:

@@ -1,6 +1,5 @@
 """Extracts earlier releases from the Git history, so that upgrade tests can run them."""
 
-import compileall
 import io
 import subprocess
 import zipfile
@@ -9,6 +8,7 @@ from tests.support.engines import unavailable
 from tests.support.paths import ROOT
 
 RELEASES = {
+    "1.0.0": "cccca286",
     "0.9.0": "1a6b25bb",
     "0.8.0": "b96b5c5b",
     "0.7.0": "af5e7c82",
@@ -37,7 +37,6 @@ def check_out(commit, directory, *folders):
 
 
 def release_environment(commit, directory):
-    """Extract and precompile a release, and return environment variables that make Python import it."""
+    """Extract a release, and return environment variables that make Python import it and compile it once."""
     source = check_out(commit, directory / "released") / "src"
-    assert compileall.compile_dir(source, quiet=1)
-    return {"PYTHONPATH": str(source)}
+    return {"PYTHONPATH": str(source), "PYTHONDONTWRITEBYTECODE": ""}

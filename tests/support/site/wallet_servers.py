@@ -63,6 +63,7 @@ async def apple_push_server(
     pushes: list[tuple[str, str, bytes]] = []
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(authority))
     tls.verify_mode = ssl.CERT_REQUIRED
+    tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the test certificates have no key identifiers
     tls.load_cert_chain(certificates, key)
     tls.set_alpn_protocols(["h2"])
     loop = asyncio.get_running_loop()

@@ -39,11 +39,7 @@ test_beacon_key = "{PREVIOUS_RELEASE.beacon_key("embedded")}"
 [payments]
 stripe_url = "http://127.0.0.1:1"  # the release's data has an account; no provider answers
 """
-EXPECTED_UPDATE_CHANGES = [
-    ExpectedChange(
-        "the seat has its own line, without a separator", r".*/tickets\.pdf", before="·", today=None
-    ),
-]
+EXPECTED_UPDATE_CHANGES: list[ExpectedChange] = []
 SALES_PAUSED = "a restore pauses online sales if the payment provider does not respond"
 EVENTS = r"/v1/events(/\w+|\?.*)"
 EXPECTED_RESTORE_CHANGES = [

@@ -7,6 +7,7 @@ id.
 from __future__ import annotations
 
 import base64
+import binascii
 import re
 import time
 
@@ -76,14 +77,12 @@ def test_reference_library_verifies_v2a_signature_only_for_its_endpoint(body, se
 
 
 def test_previous_release_cannot_sign_with_v2a_secret():
-    """The previous release derives the right public key, but cannot sign because the secret is not strict
-    base64.
-    """
+    """The secret begins with the key, as before, but is not the strict base64 that signing required."""
     secret = new_secret(Scheme.V2A, SeededRandomBytes())
-    seed = base64.b64decode(secret.removeprefix("whsk_"))[:32]
+    seed = base64.b64decode(secret.removeprefix("whsk_").removesuffix(".v2a"))[:32]
     public = Ed25519PrivateKey.from_private_bytes(seed).public_key().public_bytes_raw()
     assert "whpk_" + base64.b64encode(public).decode() == verification_key(secret)
-    with pytest.raises(ValueError, match="padding"):
+    with pytest.raises(binascii.Error):
         base64.b64decode(secret.removeprefix("whsk_"), validate=True)
 
 

@@ -542,7 +542,7 @@ def test_waiting_and_held_addons_are_found_by_their_indexes():
         (sqlite_ledger._DUE, (0, 1, 1, 10, True, True), "registrations_addon_held"),
     ):
         plan = str(connection.execute(f"EXPLAIN QUERY PLAN {query}", values).fetchall())
-        assert f"USING INDEX {index}" in plan, plan
+        assert f"INDEX {index}" in plan, plan
     connection.close()
 
 

@@ -5,11 +5,7 @@ Empty the list after a release.
 
 from tests.support.released.stored import ExpectedChange
 
-INTENDED = [
-    ExpectedChange(
-        "Rules 13 decide unless the operator pins 12.", field=r".*\.rules_version", before=12, today=13
-    ),
-]
+INTENDED: list[ExpectedChange] = []
 """The accepted differences.
 
 `path` matches the scenario and request, such as `seed 1: POST /v1/events/evt_1/cancel #1`. An entry that
