@@ -3,8 +3,8 @@
 set -eu
 
 missing=""
-for need in make:make git:git curl:curl openssl:openssl strace:strace chromium:chromium ip:iproute2 ps:procps \
-    systemd-analyze:systemd; do
+for need in make:make git:git curl:curl openssl:openssl strace:strace ip:iproute2 ps:procps \
+    chromium-headless-shell:chromium-headless-shell systemd-analyze:systemd; do
     command -v "${need%:*}" >/dev/null 2>&1 || missing="$missing ${need#*:}"
 done
 sh "$(dirname "$0")/find-python.sh" >/dev/null 2>&1 || missing="$missing python3 python3-venv"

@@ -4,7 +4,7 @@ import asyncio
 import gc
 import logging
 import os
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -124,15 +124,18 @@ def _belongs_to_its_suite(item: pytest.Function) -> bool:
 
 
 def _redundant_cases(items: list[pytest.Item]) -> Iterator[pytest.Item]:
-    """Yield all but the first selected case of each test marked `alike`, whose cases differ little."""
-    seen_tests = set()
+    """Yield the selected cases that are outside the sample of a test marked `alike`.
+
+    The sample is the first case and, with `alike(every=N)`, every Nth after it.
+    """
+    earlier_cases: Counter[str] = Counter()
     for item in items:
-        if item.get_closest_marker("alike") is None:
+        if (marker := item.get_closest_marker("alike")) is None:
             continue
         test = item.nodeid.partition("[")[0]
-        if test in seen_tests:
+        if earlier_cases[test] % marker.kwargs.get("every", len(items)):
             yield item
-        seen_tests.add(test)
+        earlier_cases[test] += 1
 
 
 def pytest_collection_finish() -> None:

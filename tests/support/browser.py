@@ -23,6 +23,8 @@ from tests.support.engines import directory_for, unavailable
 from tests.support.programs import installed
 from veltrix.lab.cluster.tools import Tools
 
+_PROGRAMS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
+"""The first is Chromium without its windows, which needs a third less CPU time."""
 _OPTIONS = (
     "--headless=new",
     "--no-sandbox",
@@ -32,6 +34,9 @@ _OPTIONS = (
     "--disable-component-update",
     "--disable-extensions",
     "--disable-sync",
+    # Pages live too briefly to repay optimizing compilers, helper threads and a process for drawing.
+    "--js-flags=--no-turbofan --no-maglev --single-threaded --min-semi-space-size=32",
+    "--in-process-gpu",
     # Each window would start processes that draw its toolbar.
     "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,PreloadTopChromeWebUI,"
     "InitialWebUI,WebUIReloadButton",
@@ -459,7 +464,7 @@ def chromium(directory: Path, *, system_fonts: bool = False) -> list[str]:
 
     If Chromium or its fonts are missing, skip the test, or fail if the run requires external programs.
     """
-    program = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
+    program = next(filter(None, map(shutil.which, _PROGRAMS)), None)
     if program is None:
         unavailable("Chromium")
     command = [program, *_OPTIONS, f"--user-data-dir={directory / 'browser'}"]

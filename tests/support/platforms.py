@@ -15,11 +15,18 @@ from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import ServerProcess
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """With `--full`, servers have the default number of HTTP processes."""
+    ServerProcess.serves_http_itself = not config.getoption("--full")
+
+
 class SharedPlatform(ServerProcess):
     """A server that tests share and must not stop. Each test gets its own organizer by calling `key`.
 
     The process's output is read in a thread, because each test has an event loop of its own.
     """
+
+    serves_http_itself = False
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory, prefix=["env"])  # a prefix forces a real start, not a fork
@@ -69,8 +76,7 @@ def shared_platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shared
 async def platform(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[ServerProcess]:
     """Yield a private platform on an empty data directory.
 
-    Parametrize it indirectly to pass settings. By default it has no separate HTTP process, which would double
-    the startup time.
+    Parametrize it indirectly to pass settings. By default it never has a separate HTTP process.
     """
     running = ServerProcess(tmp_path / "data")
     running.settings = dict(getattr(request, "param", {"VELTRIX_HTTP_PROCESSES": "0"}))

@@ -6,15 +6,18 @@ A process that needs a wrapper program or a different PYTHONPATH is started as a
 from __future__ import annotations
 
 import asyncio
+import atexit
 import multiprocessing
 import os
 import signal
 import sys
 from collections.abc import Mapping, Sequence
 from multiprocessing.connection import Connection
+from pathlib import Path
 
-_FORKS = multiprocessing.get_context("forkserver")
-_FORKS.set_forkserver_preload(["__main__", "tests.support.preloaded"])
+FORKS = multiprocessing.get_context("forkserver")
+FORKS.set_forkserver_preload(["__main__", "tests.support.preloaded"])
+"""A process has only one fork server, so all tests must share this list of modules."""
 
 
 class ForkedProcess:
@@ -68,25 +71,32 @@ Process = ForkedProcess | asyncio.subprocess.Process
 
 
 async def veltrix(
-    *arguments: str, env: Mapping[str, str], merge_stderr: bool = False, wrapper: Sequence[str] = ()
+    *arguments: str,
+    env: Mapping[str, str],
+    merge_stderr: bool = False,
+    wrapper: Sequence[str] = (),
+    cwd: str | Path = ".",
 ) -> Process:
     """Start `veltrix ARGUMENTS`, optionally under a wrapper command or with stderr merged into stdout."""
     if not wrapper and env.get("PYTHONPATH") == os.environ.get("PYTHONPATH"):
-        return await _forked(arguments, env, merge_stderr)
+        return await _forked(arguments, env, merge_stderr, cwd)
     return await asyncio.create_subprocess_exec(
         *wrapper, sys.executable, "-m", "veltrix", *arguments,
         env=env,
+        cwd=cwd,
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.STDOUT if merge_stderr else asyncio.subprocess.PIPE,
     )  # fmt: skip
 
 
-async def _forked(arguments: Sequence[str], env: Mapping[str, str], one_output: bool) -> ForkedProcess:
-    out, child_out = _FORKS.Pipe(duplex=False)
-    err, child_err = (None, child_out) if one_output else _FORKS.Pipe(duplex=False)
+async def _forked(
+    arguments: Sequence[str], env: Mapping[str, str], one_output: bool, cwd: str | Path
+) -> ForkedProcess:
+    out, child_out = FORKS.Pipe(duplex=False)
+    err, child_err = (None, child_out) if one_output else FORKS.Pipe(duplex=False)
     # As a daemon, a process left behind by a failed test ends with the test run.
-    process = _FORKS.Process(target=_run, args=(arguments, dict(env), child_out, child_err), daemon=True)
+    process = FORKS.Process(target=_run, args=(arguments, dict(env), child_out, child_err, cwd), daemon=True)
     started = ForkedProcess(await _open_reader(out), await _open_reader(err) if err is not None else None)
     process.start()
     for end in {child_out, child_err}:
@@ -103,15 +113,24 @@ async def _open_reader(pipe: Connection) -> asyncio.StreamReader:
     return reader
 
 
-def _run(arguments: Sequence[str], env: dict[str, str], out: Connection, err: Connection) -> None:
+def _run(
+    arguments: Sequence[str], env: dict[str, str], out: Connection, err: Connection, cwd: str | Path
+) -> None:
     for name, end, number in (("stdout", out, 1), ("stderr", err, 2)):
         os.dup2(end.fileno(), number)
         setattr(sys, name, open(number, "w", encoding="utf-8", closefd=False))  # noqa: SIM115 - until it ends
     for end in {out, err}:
         end.close()
+    os.chdir(cwd)
     os.environ.clear()
     os.environ.update(env)
     sys.argv = ["veltrix", *arguments]
-    from veltrix.cli import main
+    from tests.support import preloaded
+    from veltrix.cli import app, main
 
-    main()
+    app.app = preloaded.COMMAND
+    atexit._clear()  # those of the fork server
+    try:
+        main()
+    finally:
+        atexit._run_exitfuncs()  # multiprocessing would end the process without them

@@ -12,6 +12,7 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
+from typing import Any
 
 import jsonschema_rs
 import pytest
@@ -178,6 +179,17 @@ def check_problem(operation: str, case, response) -> None:
             assert not jsonschema_rs.is_valid(schema, body), f"{operation} needs {absent}: {case.body}"
 
 
+def validate(step, case, response):
+    """Validate a response against the description.
+
+    Streams skip the schema check: their schema describes the whole body, but Schemathesis would apply it
+    to each event.
+    """
+    is_stream = step.operation.name.startswith(STREAM_PREFIX)
+    excluded = [checks.response_schema_conformance] if is_stream and response.is_success else []
+    case.validate_response(response, checks=[check for check in CONFORMANCE_CHECKS if check not in excluded])
+
+
 class ScenarioFinished(Exception):
     """Ends a scenario whose state the generated requests have changed."""
 
@@ -199,7 +211,7 @@ class FuzzingWalk(Walk):
         if not any(200 <= status < 300 for status in statuses):
             response = await step.send()
             assert response.is_success, response.text
-            self._validate(step, self.cases[0], response)
+            validate(step, self.cases[0], response)
         raise ScenarioFinished
 
     @staticmethod
@@ -216,19 +228,6 @@ class FuzzingWalk(Walk):
                 case.body = case.body | step.body if request_number % 4 else step.body | case.body
         return case
 
-    @staticmethod
-    def _validate(step, case, response):
-        """Validate a response against the description.
-
-        Streams skip the schema check: their schema describes the whole body, but Schemathesis would apply it
-        to each event.
-        """
-        is_stream = step.operation.name.startswith(STREAM_PREFIX)
-        excluded = [checks.response_schema_conformance] if is_stream and response.is_success else []
-        case.validate_response(
-            response, checks=[check for check in CONFORMANCE_CHECKS if check not in excluded]
-        )
-
     async def _send(self, step, case) -> int:
         options = case.as_transport_kwargs(base_url="http://house")
         request = requests.Request(
@@ -239,17 +238,36 @@ class FuzzingWalk(Walk):
         response = await step.client.request(
             request.method, request.url, content=request.body, headers=headers
         )
-        self._validate(step, case, response)
+        validate(step, case, response)
         check_problem(self.operation, case, response)
         return response.status_code
 
 
+@dataclass
+class ValidatingWalk(Walk):
+    """Follows a scenario, and validates each response."""
+
+    api: Any = None
+
+    async def visit(self, step):
+        response = await step.send()
+        operation = self.api.find_operation_by_id(step.operation.name)
+        validate(step, operation.Case(path_parameters=step.params), response)
+        return response
+
+
 @pytest.fixture(scope="module")
-def scenarios():
-    """A scenario for each operation."""
-    return {name: scenario for scenario in ALL_SCENARIOS for name in run_scenario(scenario).visited}
+def scenarios(api):
+    """A scenario for each operation. Finding them validates at least one response of each operation."""
+    walk = partial(ValidatingWalk, api=api)
+    return {name: scenario for scenario in ALL_SCENARIOS for name in run_scenario(scenario, walk).visited}
 
 
+def test_every_operation_has_a_conforming_response(scenarios):
+    assert OPERATIONS.keys() - scenarios.keys() == set()
+
+
+@pytest.mark.alike(every=6)
 @pytest.mark.parametrize("operation", OPERATIONS)
 def test_every_operation_conforms_to_openapi_description(api, operation, scenarios, full):
     cases = generate(api, operation, EXAMPLES, edges=full)

@@ -378,6 +378,7 @@ class TestOldRulesMachine(OldRulesMachine.TestCase):  # type: ignore[misc, valid
     settings = settings(without_explaining, max_examples=20)
 
 
+@pytest.mark.alike(every=3)
 @pytest.mark.parametrize("promotions_max", [limits.PROMOTIONS_PER_DECISION, 2])
 @pytest.mark.parametrize("rules_version", [VERSION_4, limits.NEWEST_RULES])
 @pytest.mark.parametrize("seed", range(30))

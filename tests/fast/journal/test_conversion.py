@@ -108,6 +108,7 @@ async def test_change_to_a_free_ticket_reverses_the_charge():
     assert [row.amount_minor for row in await sale.rows()] == [10_000, -10_000]
 
 
+@pytest.mark.alike(every=3)
 @pytest.mark.parametrize("version", recorded_versions())
 async def test_the_recorded_logs_of_every_rules_version_balance(version):
     """Problems with rebookings (moves to another date) are ignored.

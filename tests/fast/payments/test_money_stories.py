@@ -55,12 +55,13 @@ async def fail_cancellations(request, method, path, headers, body):
     return replace(response, status=500, content=b"") if path.endswith("/cancel") else response
 
 
+@pytest.mark.alike(every=4)
 @pytest.mark.parametrize(
     "seed",
     [
+        CHANGED_AFTER_PREVIEW_SEED,
         *SEEDS,
         *ADMISSION_SEEDS,
-        CHANGED_AFTER_PREVIEW_SEED,
         *range(FIRST_VENUE_SEED, FIRST_VENUE_SEED + 10),
         *BOOKS_SEEDS[:6],
         *BOX_OFFICE_SEEDS[:5],

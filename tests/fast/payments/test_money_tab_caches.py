@@ -78,6 +78,7 @@ def play_and_compare(seed: int):
         return run_in_process(seed, lambda transport: play(transport, seed)), tabs
 
 
+@pytest.mark.alike(every=3)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_cached_money_tab_equals_the_uncached_one(seed):
     story, tabs = play_and_compare(seed)

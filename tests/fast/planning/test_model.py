@@ -102,6 +102,7 @@ def test_more_people_are_never_faster(seed):
     assert doubled.all_answered_s + doubled.step_s >= simulate(situation, setup, COSTS).all_answered_s
 
 
+@pytest.mark.alike(every=3)
 @pytest.mark.parametrize("seed", SEEDS[:30])
 def test_predictions_are_consistent(seed):
     """No predicted time precedes the arrivals that it depends on, and no suggestion worsens the verdict."""

@@ -31,11 +31,13 @@ SEEDS = [
 ]
 
 
+@pytest.mark.alike(every=9)
 @pytest.mark.parametrize("version", range(1, LAST_LEGACY_RULES + 1))
 def test_recorded_commands_get_the_same_results_under_both_versions(version: int):
     assert sum(compare(log, LAST_LEGACY_RULES) for log in recorded_logs(version)) > 500
 
 
+@pytest.mark.alike
 @pytest.mark.parametrize("version", [3, 6, LAST_LEGACY_RULES])
 def test_commands_after_an_upgrade_are_decided_alike(version: int):
     """The first half of each log is replayed under its original rules, and the second half is compared."""
@@ -43,6 +45,7 @@ def test_commands_after_an_upgrade_are_decided_alike(version: int):
     assert sum(compare(log, LAST_LEGACY_RULES, start=len(log.records) // 2) for log in logs) > 250
 
 
+@pytest.mark.alike(every=2)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_simulated_commands_are_decided_alike(seed: int):
     """The logs of a simulator run get the same results under both versions, with the run's lowered limits."""
@@ -58,6 +61,7 @@ def test_comparison_fails_for_a_version_that_decides_differently():
             compare(log, earlier_version=8)
 
 
+@pytest.mark.alike(every=3)
 @pytest.mark.parametrize("version", [4, 6, 7, LAST_LEGACY_RULES])
 def test_recorded_money_keeps_its_balance_across_an_update(version: int):
     """Each log switches to the current rules halfway.

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import subprocess
-import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests.support import processes
 from tests.support.clock import HANG_TIMEOUT_S
 
 
@@ -22,14 +24,11 @@ def environment(home: Path, **variables: str) -> dict[str, str]:
 
 def veltrix(home: Path, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
     """Run `veltrix ARGUMENTS` and wait for it to exit."""
-    return subprocess.run(
-        [sys.executable, "-m", "veltrix", *arguments],
-        env=environment(home, **variables),
-        cwd=home,
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        encoding="utf-8",
-        timeout=HANG_TIMEOUT_S,
-        check=False,
-    )
+
+    async def run() -> subprocess.CompletedProcess[str]:
+        process = await processes.veltrix(*arguments, env=environment(home, **variables), cwd=home)
+        out, err = await asyncio.wait_for(process.communicate(), HANG_TIMEOUT_S)
+        return subprocess.CompletedProcess(arguments, process.returncode, out.decode(), err.decode())
+
+    with ThreadPoolExecutor() as thread:  # the caller may be an async test, whose thread has a loop
+        return thread.submit(asyncio.run, run()).result()

@@ -61,6 +61,9 @@ def wrong_clock(file: Path) -> dict[str, str]:
 class ServerProcess:
     """A data directory and the server process that currently runs on it, if any."""
 
+    serves_http_itself = True
+    """Separate HTTP processes, which are the product's default, triple the cost of a start."""
+
     def __init__(self, directory: Path, prefix: Sequence[str] = ()) -> None:
         self.directory = directory
         self.prefix = prefix
@@ -76,6 +79,7 @@ class ServerProcess:
         """Return the server's environment, without the developer's Veltrix configuration."""
         inherited = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
         return inherited | {
+            **({"VELTRIX_HTTP_PROCESSES": "0"} if self.serves_http_itself else {}),
             "VELTRIX_DATA_DIRECTORY": str(self.directory),
             "VELTRIX_DRAWS_BEACON_URLS": "http://127.0.0.1:9",  # no test asks a real relay
             "VELTRIX_LOGGING_FORMAT": "json",

@@ -22,14 +22,14 @@ from tests.support.matrix.axes import (
 )
 from tests.support.matrix.sales import BASE, Sale
 
-MAIN_INTERLUDES = ("nothing", "day passes", "day is cancelled")
-"""Interludes that even a sampled run combines with every way and every feature."""
+MAIN_INTERLUDE = "nothing"
+"""The interlude that even a sampled run combines with every way and every feature."""
 FIXED_COMBINATIONS = (
     ("second ticket cheaper", "limited code", "late joiners"),
     ("extra", "bank transfer"),
     ("tables", "question", "group ticket"),
 )
-"""Feature combinations that run with every main interlude, and with every interlude in a full run."""
+"""Feature combinations that run with the main interlude, and with every interlude in a full run."""
 DRAW_DELAY = timedelta(minutes=20)
 """The time between the interlude and the closing of a draw."""
 _WAYS_WITH_ALL_FEATURES = [way for way in Way if way not in (*DRAWS, *SERIES_WAYS)]
@@ -77,14 +77,14 @@ def _cells_with(way: Way, interlude: str, *, full: bool, seed: int) -> list[Cell
     """
     required_features = INTERLUDES[interlude].only_with
     features = list(required_features or FEATURES)
-    if not (full or required_features or interlude in MAIN_INTERLUDES):
+    if not (full or required_features or interlude == MAIN_INTERLUDE):
         features = (
             features[_WAYS_WITH_ALL_FEATURES.index(way) :: len(_WAYS_WITH_ALL_FEATURES)]
             if way in _WAYS_WITH_ALL_FEATURES
             else []
         )
     selections = [(), *((name,) for name in features)]
-    if full or interlude in MAIN_INTERLUDES:
+    if full or interlude == MAIN_INTERLUDE:
         selections += FIXED_COMBINATIONS
     random = Random(f"{way} {interlude} {seed}")
     selections += [_combination(random) for _ in range(COMBINATIONS_IN_FULL if full else COMBINATIONS)]

@@ -6,13 +6,14 @@ once it has opened its files. For `veltrix move`, writes to the cluster count as
 
 from __future__ import annotations
 
-import multiprocessing
 import os
 import sqlite3
 import sys
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
+
+from tests.support.processes import FORKS
 
 KILLED: Final = -9
 """The `CommandResult.code` of a killed command, as `subprocess` reports SIGKILL."""
@@ -32,8 +33,6 @@ _FILE_CHANGE_EVENTS: Final = frozenset(
 )
 _SQL_WRITES: Final = ("INSERT", "UPDATE", "DELETE", "CREATE", "ALTER", "DROP", "REPLACE")
 _connect, _sync = sqlite3.connect, os.fsync
-_forks = multiprocessing.get_context("forkserver")
-_forks.set_forkserver_preload(["tests.support.moving.preloaded"])
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,7 +126,7 @@ def _stop_when_open() -> None:
 
 
 def _child(arguments: tuple[str, ...], home: str, die_at: int, output: str) -> None:
-    from tests.support.moving import preloaded
+    from tests.support import preloaded
     from veltrix.cli import app
 
     for name in [name for name in os.environ if name.startswith(("VELTRIX_", "XDG_"))]:
@@ -156,7 +155,7 @@ def _child(arguments: tuple[str, ...], home: str, die_at: int, output: str) -> N
 def veltrix(home: Path, *arguments: str | Path, die_at: int = 0) -> CommandResult:
     """Run `veltrix ARGUMENTS`, and kill it before change number `die_at`."""
     output = home / "said"
-    process = _forks.Process(target=_child, args=(tuple(map(str, arguments)), str(home), die_at, str(output)))
+    process = FORKS.Process(target=_child, args=(tuple(map(str, arguments)), str(home), die_at, str(output)))
     process.start()
     process.join()
     text, _, changes = output.read_text("utf-8").rpartition("\nchanges ")

@@ -10,6 +10,8 @@ from __future__ import annotations
 import asyncio
 import signal
 
+import pytest
+
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.running import open_event
 from tests.support.drand import drand_double
@@ -22,6 +24,7 @@ from tests.support.e2e.draws import (
 )
 
 
+@pytest.mark.slow  # e2e/test_draw_kill.py does the same on one machine
 async def test_successor_finishes_an_interrupted_draw_according_to_its_proof(cluster):
     """The process that closed the entries is killed before drand reveals the random value, and the
     partition's owner is killed during the draw.

@@ -10,6 +10,7 @@ import uuid
 from itertools import count
 
 import httpx
+import pytest
 
 from tests.support.cluster.releases import RELEASES, release_environment
 from tests.support.cluster.running import PARTITIONS, Cluster, assert_audit_passes, open_event
@@ -64,6 +65,7 @@ async def wait_for_partitions(cluster, expression, value):
             await asyncio.sleep(0.2)
 
 
+@pytest.mark.slow  # released/test_behaviour.py compares the decisions of the last release
 async def test_both_releases_decide_alike_until_the_new_rules_are_adopted(
     tmp_path, kafka_broker, postgres_server, etcd_server
 ):

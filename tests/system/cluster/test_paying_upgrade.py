@@ -26,6 +26,8 @@ from veltrix.domain.limits import NEWEST_RULES
 PRICE = 2500
 REFUND = PRICE // 2
 BUYERS_AT_ONCE = 3
+BUYER_PAUSE_S = 1.0
+"""Without a pause, the buyers would take the CPU from the processes that are starting."""
 SERVICE_KINDS = ("processing", "ticker", "notification", "registration")
 SELLER = {"name": "Society", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
 UPDATE_GUIDE = (Path(__file__).parents[3] / "docs/operators/updating.md").read_text()
@@ -129,6 +131,7 @@ class Shop:
         while not self.closed:
             await self.buy()
             await self.cancel()
+            await asyncio.sleep(BUYER_PAUSE_S)
 
     async def wait_for_purchases(self):
         target = len(self.purchases) + BUYERS_AT_ONCE

@@ -59,7 +59,8 @@ class Crowd:
         await until(lambda: len(self.registered) >= target, "more registrations")
 
 
-@pytest.mark.alike  # only the first case runs without --full
+@pytest.mark.slow  # test_paying_upgrade.py covers the update from the last release
+@pytest.mark.alike
 async def test_people_register_during_an_upgrade(
     tmp_path, old_release_env, kafka_broker, postgres_server, etcd_server
 ):

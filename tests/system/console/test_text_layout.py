@@ -11,6 +11,8 @@ from tests.support.platform import order_body
 from veltrix.console.creation.event_kinds import EVENT_KINDS
 from veltrix.texts import CONSOLE_LANGUAGES, LANGUAGES
 
+WIDEST_LANGUAGES = ("ar", "uk")
+
 
 async def sign_in(tab, platform, link):
     """Sign the tab in, and return an HTTP client with the same session."""
@@ -24,11 +26,14 @@ async def sign_in(tab, platform, link):
     return member
 
 
-async def find_layout_faults(tab, url, paths, languages):
-    """Return the overlapping or cut-off texts by path and language."""
+async def find_layout_faults(tab, url, paths, languages, *, every):
+    """Return the overlapping or cut-off texts by path and language.
+
+    Each page is opened in `every` Nth language, beginning with another one for the next page.
+    """
     faults_by_page = {}
-    for path in paths:
-        for language in languages:
+    for number, path in enumerate(paths):
+        for language in languages[number % every :: every]:
             await tab.open(f"{url}{path}{'&' if '?' in path else '?'}lang={language}")
             assert await tab.run("[document.documentElement.lang, location.pathname]") == [
                 language,
@@ -62,8 +67,8 @@ async def test_browser_sees_only_dejavu_whatever_the_machine_has(tab):
     assert set(widths) == {widths[0]} != {monospace_width}
 
 
-async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
-    """Public pages are checked in all languages, and console pages in the console's languages."""
+async def test_the_pages_of_each_kind_are_legible_in_every_language(tab, full):
+    """Without --full, every page and every language occurs, and public pages always in the widest ones."""
     async with served_console() as (platform, url, link):
         await platform.organizer.put("/v1/branding", json={"languages": list(LANGUAGES)})
         member = await sign_in(tab, platform, link)
@@ -86,8 +91,11 @@ async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
             *(f"/console/events/{parents_evening['id']}/slots{page}" for page in ("", "/rows/subject-1")),
             *(f"/console/series/{tours['series']}{page}" for page in ("", "/attendees", "/door")),
         ]
-        faults_by_page = await find_layout_faults(tab, url, public_paths, LANGUAGES)
-        assert faults_by_page | await find_layout_faults(tab, url, console_paths, CONSOLE_LANGUAGES) == {}
+        others = [language for language in LANGUAGES if language not in WIDEST_LANGUAGES]
+        for paths, languages in ((public_paths, others), (console_paths, CONSOLE_LANGUAGES)):
+            every = 1 if full else len(languages)
+            assert await find_layout_faults(tab, url, paths, languages, every=every) == {}
+        assert await find_layout_faults(tab, url, public_paths, WIDEST_LANGUAGES, every=1) == {}
         assert tab.errors == []
 
 

@@ -58,6 +58,7 @@ def proxy(request, tmp_path):
         yield url, backend_port
 
 
+@pytest.mark.alike
 async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
     """The proxy's error page must not replace pages saved for offline use. The check-in syncs afterwards."""
     (url, backend_port), labels = proxy, texts("en", "console")["door"]

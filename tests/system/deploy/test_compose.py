@@ -1,13 +1,12 @@
 """Checks the compose file without Docker: each part is validated by the program that reads it."""
 
-import os
 import re
 import subprocess
-import sys
 
 import pytest
 import yaml
 
+from tests.support.cli.console import veltrix
 from tests.support.engines import unavailable
 from tests.support.paths import DEPLOY
 from tests.support.programs import program
@@ -23,16 +22,8 @@ VELTRIX_SERVICES = [name for name, service in SERVICES.items() if service["image
 def test_veltrix_accepts_each_services_variables_and_command(name, tmp_path):
     service = SERVICES[name]
     image = dict(re.findall(r"(VELTRIX_\w+)=(\S+)", (DEPLOY / "image" / "Dockerfile").read_text()))
-    clean_environment = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
-    environment = clean_environment | image | service["environment"] | {"XDG_CONFIG_HOME": str(tmp_path)}
     for command in (["config", "check"], [*service.get("command", ["serve"]), "--help"]):
-        result = subprocess.run(
-            [sys.executable, "-m", "veltrix", *command],
-            env=environment,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
+        result = veltrix(tmp_path, *command, **image | service["environment"])
         assert result.returncode == 0, result.stdout + result.stderr
 
 

@@ -19,6 +19,7 @@ def resolve_wheels(lock, platform, python, target):
     return subprocess.run([*command, *options, "-r", lock], capture_output=True, text=True, check=False)
 
 
+@pytest.mark.alike(every=5)
 @pytest.mark.parametrize("platform", PLATFORMS)
 @pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14"])
 @pytest.mark.parametrize("lock", ["requirements.lock", "requirements-image.lock"])

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
+from itertools import islice
 from pathlib import Path
 from unittest.mock import AsyncMock, patch
 
@@ -65,7 +66,13 @@ Headers = dict[str, str]
 EXTERNAL_SETTINGS = SETTINGS.format(url="http://127.0.0.1:1", client="veltrix", secret="s3cret")
 
 
-@pytest.fixture(params=RELEASES, ids=lambda release: release.folder.name)
+@pytest.fixture(scope="session")
+def every(full: bool) -> int:
+    """Without `--full`, only every Nth recorded request is repeated."""
+    return 1 if full else 6
+
+
+@pytest.fixture(params=RELEASES[::-1], ids=lambda release: release.folder.name)
 def release(request: pytest.FixtureRequest) -> Release:
     selected: Release = request.param
     return selected
@@ -109,10 +116,10 @@ def bearer(key: str) -> Headers:
 
 
 async def assert_same_responses(
-    release: Release, deployment: str, connect: ClientFactory, organizer: Headers
+    release: Release, deployment: str, connect: ClientFactory, organizer: Headers, every: int
 ) -> None:
-    """Repeat the recorded requests, and allow only the differences listed in CORRECTED."""
-    recorded = release.answers(deployment)
+    """Repeat every Nth recorded request, and allow only the differences listed in CORRECTED."""
+    recorded = dict(islice(release.answers(deployment).items(), 0, None, every))
     users = {ORGANIZER: organizer} | release.users(deployment)
     pages = {
         request: response for request, response in recorded.items() if not request.path.startswith("/v1/")
@@ -123,8 +130,9 @@ async def assert_same_responses(
 
 
 async def test_released_data_directory_reads_the_same_and_accepts_registrations(
-    release: Release, embedded_settings: str, tmp_path: Path
+    release: Release, embedded_settings: str, tmp_path: Path, every: int
 ):
+    """All requests of the last release are repeated, even without `--full`."""
     async with moved_clock() as clock:
         clock.stop(release.time_ms("embedded"))
         config = config_of(tmp_path, embedded_settings)
@@ -133,7 +141,9 @@ async def test_released_data_directory_reads_the_same_and_accepts_registrations(
         organizer = release.users("embedded").get(ORGANIZER)
         organizer = organizer or bearer(await new_key(config, ORGANIZER, FULL_SCOPES))
         async with served(config, decides=False) as connect:
-            await assert_same_responses(release, "embedded", connect, organizer)
+            await assert_same_responses(
+                release, "embedded", connect, organizer, 1 if release is RELEASES[-1] else every
+            )
         clock.set(clock.now_ms())  # resume the stopped clock
         async with served(config) as connect:
             await assert_can_register(connect(**organizer))
@@ -215,8 +225,9 @@ async def cluster(
         await restored.drop()
 
 
+@pytest.mark.alike(every=len(RELEASES) - 1)  # the newest and the oldest
 async def test_released_cluster_data_reads_the_same_and_accepts_registrations(
-    release: Release, cluster: Cluster
+    release: Release, cluster: Cluster, every: int
 ):
     async with moved_clock() as clock:
         clock.stop(release.time_ms("cluster"))
@@ -225,14 +236,14 @@ async def test_released_cluster_data_reads_the_same_and_accepts_registrations(
         organizer = release.users("cluster").get(ORGANIZER)
         organizer = organizer or bearer(await cluster.key(ORGANIZER, *FULL_SCOPES))
         async with run_in_cluster(config, ServiceKind.REGISTRATION) as connect:
-            await assert_same_responses(release, "cluster", connect, organizer)
+            await assert_same_responses(release, "cluster", connect, organizer, every)
             clock.set(clock.now_ms())  # resume the stopped clock
             async with run_in_cluster(config, ServiceKind.PROCESSING):
                 await assert_can_register(connect(**organizer))
         assert await run_audit(config) > command_count
 
 
-@pytest.fixture(params=INCIDENTS, ids=lambda incident: incident.folder.parent.name)
+@pytest.fixture(params=INCIDENTS[::-1], ids=lambda incident: incident.folder.parent.name)
 async def incident(
     request: pytest.FixtureRequest, tmp_path: Path
 ) -> AsyncIterator[tuple[Release, str, MailServer]]:
@@ -255,7 +266,8 @@ async def wait_for_queued_mails(mail_server: MailServer, clock: AdjustableClock)
     await RemotePlatform.until(have_arrived)
 
 
-async def test_a_data_directory_opens_during_an_incident(incident, tmp_path: Path):
+@pytest.mark.alike
+async def test_a_data_directory_opens_during_an_incident(incident, tmp_path: Path, every: int):
     """The audit passes, everything reads as it did, and queued notices and direct mails are sent."""
     recording, settings, mail_server = incident
     async with moved_clock() as clock:
@@ -264,14 +276,15 @@ async def test_a_data_directory_opens_during_an_incident(incident, tmp_path: Pat
         recording.unpack_embedded(config.data.directory)
         await run_audit(config)
         async with served(config, decides=False) as connect:
-            await assert_same_responses(recording, "embedded", connect, {})
+            await assert_same_responses(recording, "embedded", connect, {}, every)
         clock.set(clock.now_ms())  # resume the stopped clock
         async with served(config):
             await wait_for_queued_mails(mail_server, clock)
 
 
+@pytest.mark.alike
 async def test_a_cluster_opens_during_an_incident(
-    incident, tmp_path: Path, kafka_broker: str, postgres_server: PostgresServer, etcd_server: str
+    incident, tmp_path: Path, kafka_broker: str, postgres_server: PostgresServer, etcd_server: str, every: int
 ):
     """The audit passes, everything reads as it did, and queued notices and direct mails are sent."""
     recording, settings, mail_server = incident
@@ -283,7 +296,7 @@ async def test_a_cluster_opens_during_an_incident(
             clock.stop(recording.time_ms("cluster"))
             await run_audit(cluster.config)
             async with run_in_cluster(cluster.config, ServiceKind.REGISTRATION) as connect:
-                await assert_same_responses(recording, "cluster", connect, {})
+                await assert_same_responses(recording, "cluster", connect, {}, every)
             clock.set(clock.now_ms())  # resume the stopped clock
             # By PostgreSQL's own clock, the recorded mails would have expired.
             with patch.object(PostgresNotices, "now_ms", AsyncMock(side_effect=clock.now_ms)):

@@ -38,8 +38,11 @@ async def buy(tab, platform, event, language):
     assert mail["content-language"] == language
 
 
-async def test_ticket_can_be_bought_in_each_additional_language(tmp_path):
-    """Each page fits 320 px and passes axe, and the mail is in the buyer's language."""
+async def test_ticket_can_be_bought_in_each_additional_language(tmp_path, full):
+    """Each page fits 320 px and passes axe, and the mail is in the buyer's language.
+
+    Without --full, only the languages with a script of their own are tried.
+    """
     platform = ServerProcess(tmp_path / "data")
     try:
         await platform.start()
@@ -48,7 +51,7 @@ async def test_ticket_can_be_bought_in_each_additional_language(tmp_path):
             (await api.put("/v1/branding", json={"languages": LANGUAGES})).raise_for_status()
         event = await platform.open_event(key, **EVENT)
         with browser(tmp_path) as tab:
-            for language in sorted({*LANGUAGES} - {*STANDARD_LANGUAGES}):
+            for language in sorted({*LANGUAGES} - {*STANDARD_LANGUAGES}) if full else ("ar", "uk"):
                 await buy(tab, platform, event, language)
     finally:
         await platform.stop()

@@ -18,6 +18,7 @@ from veltrix.lab.simulator.scenarios import Scenario, from_text, to_text
 SIMULATED_S = 10.0
 
 
+@pytest.mark.alike(every=3)
 @pytest.mark.parametrize("disaster", DISASTERS)
 def test_invariants_hold_after_a_disaster(disaster: str, full: bool):
     for seed in islice(seeds_with([disaster]), 5 if full else 1):

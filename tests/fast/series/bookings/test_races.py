@@ -45,6 +45,7 @@ def test_a_rush_for_a_course_sells_every_seat(seed):
     simulate(scenario, seed)
 
 
+@pytest.mark.alike(every=3)
 @pytest.mark.parametrize("seed", range(25))
 def test_booking_is_refused_only_if_one_of_its_dates_ends_up_with_too_few_seats(seed):
     """Random parties want overlapping sets of occurrences, and some send their request twice."""

@@ -139,6 +139,7 @@ async def change_at_random(platform, rng: random.Random, order: dict) -> bool:
     return (await platform.organizer.post(f"/v1/registrations/{order['id']}/{action}", json=body)).is_success
 
 
+@pytest.mark.alike(every=3)
 @pytest.mark.usefixtures("unexpiring_caches")
 @pytest.mark.parametrize("scenario", EVENTS_BY_SCENARIO)
 async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes(scenario):

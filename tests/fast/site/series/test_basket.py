@@ -111,6 +111,7 @@ async def order_summaries(platform, events):
     ]
 
 
+@pytest.mark.alike(every=3)
 @pytest.mark.parametrize(
     "seed", [*range(10), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(10, 100))]
 )

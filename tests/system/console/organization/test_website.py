@@ -8,8 +8,11 @@ from tests.support.browser import browser
 from tests.support.console.in_browser import check_page, served_console
 from veltrix.texts import texts
 
+VIEWS = ((390, True, "de"), (1280, False, "en"))
 
-async def test_organization_pages_are_accessible_and_a_new_event_is_autosaved(tmp_path):
+
+async def test_organization_pages_are_accessible_and_a_new_event_is_autosaved(tmp_path, full):
+    """Without --full, each page is checked in only one of the views."""
     labels = texts("en", "console")
     async with served_console() as (platform, url, sign_in_link):
         event = await platform.open_event()
@@ -22,8 +25,9 @@ async def test_organization_pages_are_accessible_and_a_new_event_is_autosaved(tm
             paths = ["branding", "website", "templates", "templates/reminder/en", "suppressions", "webhooks"]
             paths += ["legal", "legal/terms", "mail-account", "mail-account?edit=1", "webhooks/new"]
             (endpoint,) = (await platform.organizer.get("/v1/endpoints")).json()["items"]
-            for path in (*paths, f"webhooks/{endpoint['id']}", f"events/{event}/branding"):
-                for width, dark, language in ((1280, False, "en"), (390, True, "de")):
+            paths += [f"webhooks/{endpoint['id']}", f"events/{event}/branding"]
+            for number, path in enumerate(paths):
+                for width, dark, language in VIEWS if full else [VIEWS[number % len(VIEWS)]]:
                     await tab.emulate(width=width, dark=dark, language=language)
                     await tab.open(f"{url}/console/{path}")
                     await check_page(tab)

@@ -23,6 +23,7 @@ async def send_pointer_event(tab, kind, row, seat):
     }}""")
 
 
+@pytest.mark.alike
 @pytest.mark.parametrize("width", [320, 1200])
 async def test_seating_plan_is_typed_priced_blocked_and_replaced_by_an_import(tab, width):
     """Ten rows with the default of 16 seats give 160 seats. Blocking four leaves 156."""

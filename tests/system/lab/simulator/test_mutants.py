@@ -1,7 +1,7 @@
 """The simulator detects mutants, which are deliberately injected bugs.
 
-By default, a fixed mutant is tested for every fourth invariant. `pytest --full` tests all mutants that are
-quick to detect, and `make mutants` tests all.
+By default, four mutants show that the search works. `pytest --full` tests all mutants that are quick to
+detect, and `make mutants` tests all.
 """
 
 from __future__ import annotations
@@ -13,8 +13,12 @@ from tests.support.simulator.mutants.matrix import look_for
 
 QUICK_MUTANTS = [mutant for mutant in MUTANTS.values() if not mutant.equivalent and not mutant.rare]
 """The mutants that change behaviour (not `equivalent`) and need no long search (not `rare`)."""
-SAMPLE = list({mutant.breaks: mutant for mutant in reversed(QUICK_MUTANTS)}.values())[::4]
-"""The first quick mutant of every fourth invariant. `breaks` is the invariant that a mutant violates."""
+SAMPLE = [
+    MUTANTS["oversold by one, refused by the ledger"],
+    MUTANTS["offset before effects"],
+    MUTANTS["money that goes back is a sale"],
+    MUTANTS["a bounce leaves its mail accepted"],
+]
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

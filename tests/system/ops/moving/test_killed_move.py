@@ -24,10 +24,13 @@ async def _usable(cluster: Cluster) -> bool:
 async def test_killed_move_never_leaves_both_source_and_target_usable(
     cluster: Cluster, tmp_path: Path, full: bool
 ) -> None:
-    """While neither is usable, the source names the command that completes the move."""
+    """While neither is usable, the source names the command that completes the move.
+
+    Without `--full`, the data is the oldest release's, which is much smaller.
+    """
     data = DataDirectory(tmp_path / "old", tmp_path / "old" / "master.key")
     data.path.mkdir()
-    RELEASES[-1].unpack_embedded(data.path)
+    RELEASES[-1 if full else 0].unpack_embedded(data.path)
 
     async def move(die_at: int = 0) -> CommandResult:
         command = ("move", "--data", data.path, "--config", cluster.file)
@@ -35,7 +38,7 @@ async def test_killed_move_never_leaves_both_source_and_target_usable(
 
     change_number = 0
     while True:  # each move goes on where the last one was killed
-        change_number += 1 if full else random.Random(change_number).randint(20, 60)
+        change_number += 1 if full else random.Random(change_number).randint(10, 30)
         result = await move(change_number)
         source_usable = data.moved is None
         target_usable = await _usable(cluster)
