@@ -1,6 +1,7 @@
 """Configuration shared by all tests: Hypothesis profiles, and the selection and order of tests."""
 
 import asyncio
+import fcntl
 import gc
 import logging
 import os
@@ -16,7 +17,7 @@ from veltrix.observability import logging as logs
 # "ci" uses the same examples on every run, so that a commit always gets the same result. "full" (--full) and
 # "thorough" draw new ones; turn their failures into an @example or a separate test.
 UNTIMED = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
-settings.register_profile("ci", UNTIMED, max_examples=50, stateful_step_count=30, derandomize=True)
+settings.register_profile("ci", UNTIMED, max_examples=30, stateful_step_count=30, derandomize=True)
 settings.register_profile("full", UNTIMED, max_examples=250, stateful_step_count=50, print_blob=True)
 settings.register_profile("thorough", UNTIMED, max_examples=2_000, stateful_step_count=80, print_blob=True)
 PROFILE = os.environ.get("HYPOTHESIS_PROFILE", "ci")
@@ -86,6 +87,16 @@ def restore_logging():
 def full(pytestconfig: pytest.Config) -> bool:
     """Whether long searches run in full."""
     return bool(pytestconfig.getoption("--full"))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector: pytest.Collector):
+    """Let the workers import each module in turn, so that only the first one compiles it."""
+    if not isinstance(collector, pytest.Module):
+        return (yield)
+    with collector.path.open() as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        return (yield)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -121,7 +121,7 @@ async def within(virtual_s: float) -> AsyncIterator[None]:
     loop = asyncio.get_running_loop()
 
     def expire() -> None:
-        timeout.reschedule(loop.time() + (0 if _is_virtual(loop) else HANG_TIMEOUT_S))
+        timeout.reschedule(loop.time() + (0 if is_virtual_time() else HANG_TIMEOUT_S))
 
     async with asyncio.timeout(None) as timeout:
         timer = loop.call_later(virtual_s, expire)
@@ -131,7 +131,9 @@ async def within(virtual_s: float) -> AsyncIterator[None]:
             timer.cancel()
 
 
-def _is_virtual(loop: asyncio.AbstractEventLoop) -> bool:
+def is_virtual_time() -> bool:
+    """Return whether the running loop skips its waits."""
+    loop = asyncio.get_running_loop()
     if isinstance(loop, FastSuiteLoop):
         return wall_clock.is_virtual
     return isinstance(loop, VirtualLoop | SimulatedLoop)

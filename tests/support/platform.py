@@ -11,7 +11,7 @@ import asyncio
 import itertools
 import json
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import date, datetime
@@ -20,7 +20,7 @@ from zoneinfo import ZoneInfo
 
 import httpx
 
-from tests.support.clock import wall_clock, within
+from tests.support.clock import is_virtual_time, wall_clock, within
 from veltrix.adapters.memory import (
     MemoryAccess,
     MemoryBeacon,
@@ -84,6 +84,14 @@ POLL_S = 0.004
 _numbers = itertools.count(1)
 
 
+def growing_pauses_s() -> Iterator[float]:
+    """Yield pauses between polling requests, so that a wait of seconds does not cost thousands of them."""
+    pause_s = POLL_S
+    while True:
+        yield pause_s
+        pause_s = min(1.2 * pause_s, 25 * POLL_S)
+
+
 def local_today() -> date:
     """Today in the time zone of `EVENT`, which dates its invoices and payments."""
     return datetime.now(ZoneInfo(EVENT["time_zone"])).date()
@@ -104,7 +112,7 @@ def order_body(name: str = "Ada", seats: int = 1, category: str = "std", **overr
 
 
 class FastPollingLog(MemoryLog):
-    """A log with short read waits, so that processing stops quickly.
+    """A log with short read waits on real time, so that processing stops quickly.
 
     If `fault` is set, every append raises it. If `keeps` is also set, the record is stored first.
     """
@@ -120,7 +128,8 @@ class FastPollingLog(MemoryLog):
         raise self.fault
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
-        return await super().read(partition, offset, max_records, min(wait_s, 0.01))
+        is_virtual = is_virtual_time()
+        return await super().read(partition, offset, max_records, wait_s if is_virtual else min(wait_s, 0.01))
 
 
 class FakeDestinations:

@@ -34,7 +34,7 @@ from veltrix.ports.registration import ConsolePorts
 
 STREAM_PREFIX = "watch"  # streams never end, so only scenarios read them, up to the first event
 EXAMPLES = max(2, settings().max_examples // 15)
-"""The number of requests per operation. It follows the Hypothesis profile: 3 by default, 16 with --full."""
+"""The number of requests per operation. It follows the Hypothesis profile: 2 by default, 16 with --full."""
 EDGE_CASE_OPERATIONS = ("register",)
 """Public operations that are also tested with edge cases (up to 1,500 requests). With --full, all are."""
 SUPPRESSED_HEALTH_CHECKS = [

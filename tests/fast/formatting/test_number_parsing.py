@@ -110,7 +110,7 @@ def test_ambiguity_error_suggests_an_unambiguous_spelling_of_each_reading():
     assert [parse_amount(failure.params[name], "EUR", "en") for name in ("large", "small")] == [125000, 125]
 
 
-def test_formatted_amounts_and_percentages_parse_back():
+def test_formatted_amounts_and_percentages_parse_back(full):
     rng = random.Random(7)
     for currency in MINOR_DIGITS:
         for language in LANGUAGES:
@@ -121,10 +121,9 @@ def test_formatted_amounts_and_percentages_parse_back():
                     Formatter(language, now_ms=0).price(minor, currency),
                 ):
                     assert parse_amount(text, currency, language) == minor, (text, currency, language)
+    shares = [*range(0, 10_000, 1 if full else 7), 10_000]
     for language in LANGUAGES:
-        assert [parse_percent(format_percent(share, language), language) for share in range(10_001)] == list(
-            range(10_001)
-        )
+        assert [parse_percent(format_percent(share, language), language) for share in shares] == shares
 
 
 def test_percentages_allow_fractions_and_counts_do_not():

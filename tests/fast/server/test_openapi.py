@@ -112,7 +112,7 @@ def test_every_success_has_a_valid_example():
     description = Platform(console=ConsolePorts(MemoryMembers())).service.description
     components = description["components"]
     used_examples = set()
-    errors = []
+    schemas, examples_by_response = {}, {}
     for methods in description["paths"].values():
         for operation in methods.values():
             for status, response in operation["responses"].items():
@@ -131,12 +131,13 @@ def test_every_success_has_a_valid_example():
                     if "contentSchema" in schema:
                         schema = schema["contentSchema"]
                         examples = [json.loads(text.strip().removeprefix("data: ")) for text in examples]
-                    validator = jsonschema_rs.Draft202012Validator(
-                        schema | {"components": components}, validate_formats=True
-                    )
-                    for example in examples:
-                        errors += [f"{where}: {error.message}" for error in validator.iter_errors(example)]
-    assert errors == []
+                    schemas[where], examples_by_response[where] = {"items": schema}, examples
+    # One validator for all responses, because each would compile the components again.
+    validator = jsonschema_rs.Draft202012Validator(
+        {"properties": schemas, "components": components}, validate_formats=True
+    )
+    errors = validator.iter_errors(examples_by_response)
+    assert [f"{error.instance_path[0]}: {error.message}" for error in errors] == []
     fields_without_example = re.findall(
         f'"{MISSING_EXAMPLE_PREFIX} ([^"]+)"', json.dumps(components["examples"])
     )

@@ -7,7 +7,7 @@ import asyncio
 from contextlib import asynccontextmanager
 
 from tests.support.clock import within
-from tests.support.platform import POLL_S, new_idempotency_key, order_body, running_platform
+from tests.support.platform import growing_pauses_s, new_idempotency_key, order_body, running_platform
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
@@ -52,9 +52,10 @@ async def fetch_status(platform, registration):
 
 async def eventually(poll):
     """Call `poll` until it returns a truthy value, and return that value."""
+    pauses_s = growing_pauses_s()
     async with within(20):
         while not (value := await poll()):  # noqa: ASYNC110 - requests have no event to wait for
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(next(pauses_s))
     return value
 
 
