@@ -30,6 +30,7 @@ _OPTIONS = (
     "--no-sandbox",
     "--disable-gpu",
     "--no-first-run",
+    "--accept-lang=en-US",
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-extensions",
@@ -352,13 +353,6 @@ class Browser:
                 self._wait("Page.loadEventFired")
 
         await asyncio.to_thread(run)
-
-    async def deny(self, permission: str) -> None:
-        """Refuse pages a permission, as people do when the browser asks."""
-        refused = {"permission": {"name": permission}, "setting": "denied"}
-        await asyncio.to_thread(
-            self._call, "Browser.setPermission", refused | self._context_params, session=None
-        )
 
     def close(self) -> None:
         """Close the tab and its browser context.

@@ -64,7 +64,9 @@ async def test_browser_sees_only_dejavu_whatever_the_machine_has(tab):
       context.font = `100px ${{family}}`;
       return context.measureText("Warteliste Черга انتظار").width;
     }})""")
-    assert set(widths) == {widths[0]} != {monospace_width}
+    dejavu_width = pytest.approx(widths[0], abs=3)  # hinting rounds the widths of some families
+    assert widths == [dejavu_width] * len(widths)
+    assert monospace_width != dejavu_width
 
 
 async def test_the_pages_of_each_kind_are_legible_in_every_language(tab, full):

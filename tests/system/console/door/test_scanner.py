@@ -173,8 +173,9 @@ async def test_missing_camera_and_missing_https_have_their_own_messages(tab, hos
 
 async def test_denied_camera_permission_points_to_the_browser_settings(tmp_path):
     async with running_console() as (platform, *_), served(platform) as url:
-        with browser(tmp_path, "--use-fake-device-for-media-stream") as tab:
-            await tab.deny("camera")
+        with browser(
+            tmp_path, "--use-fake-device-for-media-stream", "--use-fake-ui-for-media-stream=deny"
+        ) as tab:
             await tab.open(f"{url}/console/sign-in")
             assert await tab.run(GET_CAMERA_ERROR) == "refused"
     assert "settings" in texts("en", "console")["doors"]["no_camera"]["refused"]
