@@ -84,7 +84,6 @@ def _asset_files(package: str) -> Mapping[str, Traversable]:
     }
 
 
-@cache
 def _minify_script(file: Traversable) -> bytes:
     return _SCRIPT_COMMENTS_AND_INDENTS.sub(b"", file.read_bytes())
 
