@@ -337,21 +337,21 @@ class BookingLookup:
             if result.result_fact is not None
             and result.result_fact.fact.kind is FactKind.REGISTRATION_CONFIRMED
         }
-        # Retry if the booking is changed concurrently. Setting `due_ms` schedules its processing.
-        while paid_registration.booking is not UNSET and (
-            record := await self._bookings.get(organizer, paid_registration.booking)
-        ):
+
+        def note_payment(record: Record[Booking]) -> Booking | None:
             booking = record.value
             # If a bank transfer arrived in parts, `announced` lists the registrations that confirmation mails
             # have covered so far. Such a booking is not final, because a payment may confirm more.
             is_final = booking.stage is BookingStage.CONFIRMED and not booking.announced
             # A booking that is not scheduled needs processing only if the payment confirmed something.
             if is_final or not (record.document.due_ms or confirmed_ids):
-                return
+                return None
             stage = BookingStage.RELEASING if booking.stage is BookingStage.RELEASED else booking.stage
-            booking = replace(booking, stage=stage, paid=sorted({*booking.paid, *confirmed_ids}))
-            if await self._bookings.change(record, booking, due_ms=self._ports.clock.now_ms()):
-                return
+            return replace(booking, stage=stage, paid=sorted({*booking.paid, *confirmed_ids}))
+
+        if paid_registration.booking is not UNSET:
+            record = await self._bookings.get(organizer, paid_registration.booking)
+            await self._bookings.make_due(record, self._ports.clock.now_ms(), note_payment)
 
     async def current_registration(self, organizer: str, registration_id: str) -> Registration | None:
         """Return the registration with this id or, if it was rebooked, its latest replacement."""

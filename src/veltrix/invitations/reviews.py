@@ -97,10 +97,8 @@ class InvitationReviews:
         for event in list(changed):
             organizer = changed.pop(event)
             try:
-                # Retry if another process changes the record concurrently.
-                while record := await self._records.get(organizer, event):
-                    if await self._records.change(record, record.value, due_ms=self._ports.clock.now_ms()):
-                        break
+                record = await self._records.get(organizer, event)
+                await self._records.make_due(record, self._ports.clock.now_ms())
             except PortError:
                 changed[event] = organizer
                 raise

@@ -127,6 +127,22 @@ class RecordStore(Generic[T]):
             ):
                 return previous
 
+    async def make_due(
+        self, record: Record[T] | None, due_ms: int, change: Callable[[Record[T]], T | None] | None = None
+    ) -> None:
+        """Make a record due at `due_ms` or earlier, whatever others write meanwhile. None is ignored.
+
+        The version always changes, so a step that is running on the record cannot save over the request.
+        `change` returns the value to store, or None if the record needs no work. After a concurrent write, it
+        is called again with the new record.
+        """
+        while record is not None:
+            value = record.value if change is None else change(record)
+            earliest_ms = min(record.document.due_ms or due_ms, due_ms)
+            if value is None or await self.change(record, value, due_ms=earliest_ms):
+                return
+            record = await self.get(record.document.organizer, record.id)
+
     async def get(self, organizer: str, record_id: str) -> Record[T] | None:
         document = await self._documents.document(organizer, self._kind, record_id)
         return None if document is None else self._decrypt(document)

@@ -8,7 +8,10 @@ import asyncio
 import pytest
 
 from tests.support.platform import running_platform
+from veltrix.adapters.memory import MemoryDocuments
+from veltrix.adapters.system import SystemEntropy
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.records.store import RecordStore
 
 
@@ -73,3 +76,36 @@ async def test_concurrent_updates_all_count(monkeypatch):
         assert set(await asyncio.gather(*updates)) == {None, *range(1, 10)}
         assert await records.update("acme", "count", lambda value: None, now_ms=1) == 10
         assert (await records.get("acme", "count")).value == 10
+
+
+async def stored_record(due_ms):
+    """Return a store of numbers, and its only record."""
+    records = RecordStore(MemoryDocuments(), Signer(b"s" * 32), SystemEntropy(), "test", int)
+    record = records.new("acme", "one", 1, created_ms=1, due_ms=due_ms)
+    await records.add(record)
+    return records, record
+
+
+@pytest.mark.parametrize(("before_ms", "after_ms"), [(0, 50), (20, 20), (50, 50), (80, 50)])
+async def test_making_a_record_due_never_postpones_it_and_defeats_a_running_step(before_ms, after_ms):
+    records, read_by_step = await stored_record(before_ms)
+    await records.make_due(read_by_step, 50)
+    assert await records.change(read_by_step, 2, due_ms=0) is None
+    assert (await records.get("acme", "one")).document.due_ms == after_ms
+
+
+async def test_record_that_changed_since_it_was_read_becomes_due_with_its_new_value():
+    records, outdated = await stored_record(80)
+    await records.change(outdated, 2, due_ms=0)
+    await records.make_due(outdated, 50, lambda record: record.value * 10)
+    latest = await records.get("acme", "one")
+    assert (latest.value, latest.document.due_ms) == (20, 50)
+
+
+async def test_record_that_is_deleted_or_needs_no_work_does_not_become_due():
+    records, record = await stored_record(0)
+    await records.make_due(record, 50, lambda _: None)
+    assert await records.get("acme", "one") == record
+    await records.remove("acme", "one")
+    await records.make_due(record, 50)
+    assert await records.get("acme", "one") is None

@@ -53,11 +53,7 @@ class TestModeCleanup:
         Payments that start concurrently are deleted when they become due.
         """
         async for record in self._scan_test_payments(organizer):
-            current: Record[PaymentRecord] | None = record
-            while current and not await self._records.change(
-                current, current.value, due_ms=self._clock.now_ms()
-            ):
-                current = await self._records.get(organizer, record.id)  # changed concurrently
+            await self._records.make_due(record, self._clock.now_ms())
 
     async def delete(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Delete what was bought with a payment, and then the payment.

@@ -251,4 +251,4 @@ class UnaccountedStore:
         """Repeat completed comparisons now, as a checkout lost in a restore may have been paid since."""
         for record in await self.comparisons.load_all(organizer):
             if record.value.is_complete and not record.value.after:
-                await self.comparisons.change(record, record.value, due_ms=now_ms)
+                await self.comparisons.make_due(record, now_ms)

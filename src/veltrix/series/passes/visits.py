@@ -155,11 +155,8 @@ class VisitStore:
         else:
             field = "about" if about.startswith(REGISTRATION) else "event"
             records = await self.records.load_all(organizer, **{field: about})
-        for visit in records:
-            if (
-                visit.value.stage is VisitStage.BOOKED and visit.document.due_ms > due_ms
-            ):  # otherwise it is already due or being processed
-                await self.records.change(visit, visit.value, due_ms=due_ms)
+        for record in records:
+            await self.records.make_due(record, due_ms, _if_watched)
 
     async def paid_for(self, queries: Queries, organizer: str, ticket: Registration) -> bool:
         """Return whether a pass paid for a ticket that has no `visit` reference.
@@ -605,6 +602,11 @@ class PassVisits:
         envelope.body.visit = PassVisit(visit_id, visit_pass.id)
         envelope.fingerprint = occurrence.hashes.request(visit_id.encode())
         return envelope
+
+
+def _if_watched(record: Record[Visit]) -> Visit | None:
+    """Return a visit that is booked and not over. One that is being booked is checked afterwards anyway."""
+    return record.value if record.value.stage is VisitStage.BOOKED and record.document.due_ms else None
 
 
 def _drop_refused_answers(body: RegisterBody, problem: Problem) -> bool:

@@ -12,9 +12,8 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Callable, Mapping, Set
-from types import MappingProxyType
-from typing import Final, NamedTuple, TypeVar
+from collections.abc import Callable, Set
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -54,8 +53,6 @@ _IRRELEVANT_FACTS: Final = frozenset(
     }
 )
 """Facts that never change what a wallet pass shows."""
-
-T = TypeVar("T")
 
 
 class WalletPassSerial(NamedTuple):
@@ -190,7 +187,8 @@ class WalletUpdates:
             return WalletDeviceRecord([*other_serials, serial][-limits.PASSES_PER_PHONE_MAX :])
 
         await self._upsert_pass(serial, with_phone, content)
-        await self._upsert(self.phones, device, with_pass, expires_ms=await self._expires_ms(content.event))
+        now_ms, expires_ms = self._ports.clock.now_ms(), await self._expires_ms(content.event)
+        await self.phones.update(_NO_ORGANIZER, device, with_pass, now_ms, expires_ms=expires_ms)
         return is_new
 
     async def remove_phone(self, serial: str, device: str) -> None:
@@ -226,10 +224,11 @@ class WalletUpdates:
 
         Google Wallet passes are scheduled for an update once the erasure has made the name unreadable.
         """
+        now_ms = self._ports.clock.now_ms()
         for record in await self.passes.page(_NO_ORGANIZER, limits.PAGE_MAX_ROWS, about=registration):
-            if record.id.startswith(_GOOGLE_ID_PREFIX):
-                await self.passes.change(
-                    record, record.value, due_ms=self._ports.clock.now_ms() + _ERASURE_MS
+            if record.id.startswith(_GOOGLE_ID_PREFIX):  # an earlier update would still find the name
+                await self.passes.update(
+                    _NO_ORGANIZER, record.id, lambda value: value, now_ms, due_ms=now_ms + _ERASURE_MS
                 )
             for device in sorted(devices & record.value.phones.keys()):
                 await self.remove_phone(record.id, device)
@@ -290,7 +289,7 @@ class WalletUpdates:
             while changed_ids:
                 changed_id = next(iter(changed_ids))
                 async for record in self.passes.scan(_NO_ORGANIZER, **{index_name: changed_id}):
-                    await self.passes.change(record, record.value, due_ms=self._ports.clock.now_ms())
+                    await self.passes.make_due(record, self._ports.clock.now_ms())
                 changed_ids.discard(changed_id)
 
     async def _update(self, record: Record[WalletPassRecord]) -> None:
@@ -370,35 +369,18 @@ class WalletUpdates:
         change: Callable[[WalletPassRecord | None], WalletPassRecord],
         content: WalletPassContent,
     ) -> None:
-        index_keys = {"event": content.event, "about": content.registration}
-        times = {"due_ms": self._ports.clock.now_ms() + limits.DAY_MS}
-        times["expires_ms"] = await self._expires_ms(content.event)
-        await self._upsert(self.passes, record_id, change, index_keys, **times)
-
-    async def _upsert(
-        self,
-        records: RecordStore[T],
-        record_id: str,
-        change: Callable[[T | None], T],
-        about: Mapping[str, str] = MappingProxyType({}),
-        **times: int,
-    ) -> None:
-        """Update or create a record, retrying after a concurrent change.
-
-        `times` are `due_ms` and `expires_ms`. The first item of `add`'s result says whether the record was
-        created.
-        """
-        now_ms = self._ports.clock.now_ms()
-        while True:
-            record = await records.get(_NO_ORGANIZER, record_id)
-            value = change(None if record is None else record.value)
-            if record is not None:
-                if await records.change(record, value, **times) is not None:
-                    return
-            elif (await records.add(records.new(_NO_ORGANIZER, record_id, value, now_ms, **about, **times)))[
-                0
-            ]:
-                return
+        """Store a wallet pass's record, and keep a request for its update that is already waiting."""
+        now_ms, expires_ms = self._ports.clock.now_ms(), await self._expires_ms(content.event)
+        await self.passes.update(
+            _NO_ORGANIZER,
+            record_id,
+            change,
+            now_ms,
+            event=content.event,
+            about=content.registration,
+            expires_ms=expires_ms,
+        )
+        await self.passes.make_due(await self.passes.get(_NO_ORGANIZER, record_id), now_ms + limits.DAY_MS)
 
 
 def _content_hash(content: WalletPassContent) -> str:

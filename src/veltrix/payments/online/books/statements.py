@@ -181,8 +181,8 @@ class ProviderStatements:
             payment = record.value
             is_suspect = payment.has_test_id or (account and account.resolve(payment.account_id).test)
             if is_suspect and payment.stage is Stage.PAID and payment.mode is PaymentMode.UNKNOWN:
-                await self._payments.change(
-                    record, msgspec.structs.replace(payment, looked_ms=0), due_ms=now_ms
+                await self._payments.make_due(
+                    record, now_ms, lambda latest: msgspec.structs.replace(latest.value, looked_ms=0)
                 )
 
     async def _step(self, record: Record[_Progress]) -> Record[_Progress] | None:
