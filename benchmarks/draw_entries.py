@@ -24,7 +24,6 @@ from veltrix.domain.orders.registration import Origin
 from veltrix.domain.state import PartitionState
 from veltrix.encoding.encryption import NONCE_BYTES, KeyedHashes, Person, encrypt_person
 from veltrix.encoding.wire import encode_command, rfc3339
-from veltrix.journal.journal import cursor_at
 from veltrix.lab.load.platform import PlatformError
 from veltrix.ports.journal import Cursor, JournalBatch
 from veltrix.ports.ledger import Term
@@ -32,6 +31,7 @@ from veltrix.ports.log import LogRecord, Record
 from veltrix.ports.notification.notices import PlannedNotices
 from veltrix.processing.batch import Entry, decide_batch, forget_touched
 from veltrix.processing.loading import load_state
+from veltrix.records.fact_reader import cursor_at
 
 ENTRIES_FOR_A_TICKET = 50
 _OPEN_FOR_S = 5

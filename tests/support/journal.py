@@ -49,34 +49,16 @@ class FactList:
         pass
 
 
-class Observer:
-    """A journal observer that records changed orders, or raises `error` if it is set."""
-
-    def __init__(self):
-        self.orders = []
-        self.error = None
-
-    async def event_cancelled(self, organizer, event):
-        pass
-
-    async def charges_changed(self, organizer, orders):
-        if self.error is not None:
-            raise self.error
-        self.orders += [(organizer, order) for order in orders]
-
-
 def no_rebookings() -> LegacyRebookings:
     """Return an empty lookup of orders that old releases moved to another date; the journal requires one."""
     return LegacyRebookings(MemoryDocuments(), Signer(b"s" * 32), SystemEntropy())
 
 
-def create_journal(queries, store, partitions=1, *, observer=None, rebookings=None, clock=None, balance=None):
+def create_journal(queries, store, partitions=1, *, rebookings=None, clock=None, on_stored=None):
     """Return a journal that reads facts from the ledger `queries`, and writes its rows to `store`."""
     converter = FactConverter(store, rebookings or no_rebookings())
-    on_stored = (balance or BalanceCheck(store, NoMeters())).rows_stored
-    return Journal(
-        store, queries, partitions, converter, observer or Observer(), clock or SystemClock(), on_stored
-    )
+    on_stored = on_stored or BalanceCheck(store, NoMeters()).rows_stored
+    return Journal(store, queries, partitions, converter, clock or SystemClock(), on_stored)
 
 
 async def all_rows(journal, organizer=ORGANIZER):

@@ -301,6 +301,12 @@ class Platform:
             processing, self._processing = self._processing, None
             await processing.stop()
 
+    async def start_registration(self) -> None:
+        """Replace the stopped registration service by a new one, which has only what is stored."""
+        self.service = RegistrationService(self.externals, self.service.settings)
+        await self.service.start()
+        self.public, self.organizer = self.client(), self.client(self.key)
+
     async def open_event(self, **changes: Any) -> str:
         """Create and open an event, and return its id."""
         body = EVENT | {"slug": f"party-{next(_numbers)}"} | changes

@@ -36,6 +36,13 @@ class SeriesReader(Protocol):
         """Whether the public can book or cancel the event individually, not only with its course."""
 
 
+class RefundMails(Protocol):
+    """Implemented by `payments.online.announced_refunds.AnnouncedRefunds`."""
+
+    async def suppress_refund_mail(self, organizer: str, registration: Registration) -> None:
+        """Send no mail for the registration's next online refunds, because another mail announces them."""
+
+
 class OnlineSales(Protocol):
     """Checks for online payment support. Implemented by `payments.online.accounts.AccountStore`."""
 

@@ -19,7 +19,6 @@ from typing import Any
 
 import msgspec
 
-from veltrix.commands.announcer import Announcer
 from veltrix.commands.decision_responses import DecisionResponses
 from veltrix.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE, CachedEvent
 from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
@@ -89,7 +88,6 @@ class CommandSubmitter:
         gateway: CommandGateway,
         reserve: KeyReserve,
         random_bytes: RandomBytes,
-        announcer: Announcer,
         mail_limit: MailLimit,
         responses: DecisionResponses,
         links: Links,
@@ -101,7 +99,6 @@ class CommandSubmitter:
         self.reserve = reserve
         """Provides unused keys for encrypting personal data. `random_bytes` provides the nonces."""
         self.random_bytes = random_bytes
-        self.announcer = announcer
         """Schedules a command's follow-up work, such as a refund, in advance, so that it survives a crash."""
         self.mail_limit = mail_limit
         """Limits the mails that visitors can trigger to one mailbox."""

@@ -469,7 +469,6 @@ INVOICE_YEARS: Final = 8  # from the end of the year
 INVOICE_YEARS_MAX: Final = 30
 INVOICE_MONTHS: Final = 6  # how long after the event buyers can request an invoice
 INVOICE_DEBOUNCE_S: Final = 60.0  # a booking's invoice is corrected this long after the last change
-INVOICE_GATHER_S: Final = 0.1  # how long facts are collected before invoices are checked
 INVOICE_RETRY_MAX_MS: Final = 3_600_000  # between checks of an invoice that cannot be issued yet
 INVOICE_KEYS_POLL_S: Final = 60.0
 OPEN_INVOICES_LISTED: Final = 100  # on the page; the month's spreadsheet has all
@@ -571,17 +570,21 @@ STALL_KEPT_S: Final = 30 * 24 * 3_600  # after the last failure; longer than a s
 STALLS_READ_MAX: Final = 100  # of one kind
 DOCUMENTS_EXPIRE_S: Final = 60.0
 
+# -- readers of facts: the journal and the reactions ---------------------------------------------
+READER_STANDBY_S: Final = 2.5  # how much longer facts wait in a process that leaves the work to another one
+READER_TAKEOVER_S: Final = 1.5  # a writer is replaced if facts wait so long and its cursor does not move
+READER_POLL_S: Final = 0.05  # while a request waits for the writer
+READER_RETRY_MAX_S: Final = 30.0
+READER_PAGE_FACTS: Final = 200  # between two writes of the cursor
+READER_BUFFERED_FACTS_MAX: Final = 10_000  # relevant facts in memory; older ones are read from the ledger
+READER_SKIPPED_FACTS_MAX: Final = 2_000  # irrelevant facts after which the cursor is saved
+REACTION_DELAY_S: Final = 0.1  # facts that arrive within this time are handled together
+REACTION_CURSOR_S: Final = 20.0  # a cursor that is behind the ledger for so long is moved
+
 # -- the stored journal --------------------------------------------------------------------------
 JOURNAL_DELAY_S: Final = 0.5  # facts that arrive within this time share a transaction
-JOURNAL_STANDBY_S: Final = 3.0  # the same in a process that leaves the work to another one
-JOURNAL_TAKEOVER_S: Final = 1.5  # a writer is replaced if facts wait so long and its cursor does not move
-JOURNAL_POLL_S: Final = 0.05  # while a reader waits for the writer
-JOURNAL_RETRY_MAX_S: Final = 30.0
-JOURNAL_PAGE_FACTS: Final = 200  # in one transaction
 JOURNAL_PAGE_ROWS: Final = 500
 OPEN_AMOUNTS_LISTED: Final = 50  # events beside the totals of the journal
-JOURNAL_BUFFERED_FACTS_MAX: Final = 10_000  # buffered facts about money; older ones are read from the ledger
-JOURNAL_SKIPPED_FACTS_MAX: Final = 2_000  # facts without money after which the cursor is saved
 REBOOKING_RECORD_BEFORE_MS: Final = 7 * 86_400_000  # the search window before the new registration
 REBOOKING_RECORD_AFTER_MS: Final = 3_600_000  # the search window after it, because clocks differ
 AUDIT_PROBLEMS_SHOWN: Final = 10  # of each kind
@@ -925,8 +928,7 @@ PASTED_COLUMNS_MAX: Final = 100  # columns searched for names and addresses
 PASTED_HEADINGS_MAX: Final = 10  # lines that are tested for beginning a table
 INVITATION_REMINDERS_MAX: Final = 2
 INVITATION_REMINDER_GAP_MS: Final = 24 * 3_600_000
-INVITATION_REVIEW_POLL_S: Final = 5.0  # the longest delay before a reply's webhook is queued
-INVITATION_REVIEW_MS: Final = 3_600_000  # the longest delay if the reply's fact was missed
+INVITATION_REVIEW_DELAY_S: Final = 2.5  # answers that arrive within this time share a review
 
 # -- messages of organizers ----------------------------------------------------------------------
 MESSAGE_MAX_CHARS: Final = 20_000  # less than a template's, which has room for the footer

@@ -140,8 +140,6 @@ class DoorPaymentOperations:
             source=body.source,
             device=await commands.device(),
         )
-        # Schedule any background checks that the command needs, such as for a refund, before submitting it.
-        await self._submitter.announcer.announce(event.organizer, registration, command)
         # A retry must match its first attempt in these values. `offline` is left out, because a phone that
         # lost its network retries the same payment with that flag set.
         retry_content = fingerprint_content(

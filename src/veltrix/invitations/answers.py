@@ -114,11 +114,6 @@ class InvitationAnswers:
         self._submitter = submitter
         self._people = people
         self._store = store
-        self.changed_events: dict[str, str] = {}
-        """Organizer ids by event id, for events whose answers may have changed.
-
-        `reviews.py` consumes them.
-        """
 
     async def guest_list(self, event: str) -> GuestList:
         """Return the event's complete guest list, from which the answers of all invitations are derived."""
@@ -182,8 +177,14 @@ class InvitationAnswers:
                 if (invitation := block.get(number)) is not None:
                     invitation.declined_ms = now_ms
 
+            # No fact reports this answer. The first request holds if the process dies before the second.
+            await self._store.request_review(
+                event.organizer, event.id, now_ms + limits.INVITATION_JOB_DELAY_MS
+            )
             await self._store.update(event.organizer, event.id, number, mark)
-            self.changed_events[event.id] = event.organizer
+            await self._store.request_review(
+                event.organizer, event.id, now_ms + round(limits.INVITATION_REVIEW_DELAY_S * 1000)
+            )
 
     async def _look_up(
         self, event: str, invitation: Invitation

@@ -1,9 +1,9 @@
 """Reviews an event's invitations in the background: sends a webhook for each changed answer, and notifies
 invitees who have not answered when the event changes or is cancelled.
 
-Each event with invitations has a stored `Review`. It becomes due after any fact (a published state change)
-about the event, and also every hour, because facts can be lost. Answers are derived with `answer_of`, as for
-the invitation counts, so webhooks and counts agree.
+Each event with invitations has a stored `Review`. It becomes due after any fact about the event, and when
+invitations are added or declined. Answers are derived with `answer_of`, as for the invitation counts, so
+webhooks and counts agree.
 """
 
 from __future__ import annotations
@@ -11,26 +11,23 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import Final
 
-import msgspec
-
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
-from veltrix.domain.facts import NumberedFact
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, invitation_subject
 from veltrix.encoding.public_facts import public_registration
 from veltrix.invitations.answers import InvitationAnswers, answer_of, registration_of
 from veltrix.invitations.schemas import InvitationAnswer
 from veltrix.invitations.sending import SendingParams, SendingProgress
 from veltrix.jobs.due_work import DueWork, Retries
+from veltrix.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.jobs.runner import JobKind, JobRunner
 from veltrix.jobs.stalls import DOCUMENT_KINDS, WorkKind
 from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.errors import PortError
 from veltrix.ports.people_search import GuestList
 from veltrix.ports.registration import Ports
-from veltrix.records.invitations import Block, InvitationStore
-from veltrix.records.store import Record, RecordStore
+from veltrix.records.invitations import Block, InvitationStore, Review
+from veltrix.records.store import Record
 from veltrix.web.links import Links
 
 _KIND: Final = DOCUMENT_KINDS[WorkKind.INVITATION]
@@ -41,20 +38,13 @@ _WEBHOOKS: Final = {
 }
 
 
-class Review(msgspec.Struct):
-    """The stored review state of one event: which mailings to invitees were already started."""
-
-    has_sent_cancellation: bool = False
-    changed_version: int = 0
-    """The event's version after the last change that invitees were notified of."""
-
-
 class InvitationReviews:
     def __init__(
         self,
         ports: Ports,
         links: Links,
         retries: Retries,
+        reactions: ReactionStore,
         jobs: JobRunner,
         store: InvitationStore,
         answers: InvitationAnswers,
@@ -68,45 +58,32 @@ class InvitationReviews:
         self._answers = answers
         self._webhooks = webhooks
         self._sending_job_kind = sending
-        self._records = RecordStore(ports.documents, links.signer, ports.entropy, _KIND, Review)
-        self._work = DueWork(WorkKind.INVITATION, self._records, self._review, retries, concurrency=1)
-        self._next_marking_s = 0.0
+        self._records = store.reviews
+        self.work = DueWork(WorkKind.INVITATION, self._records, self._review, retries, concurrency=1)
+        self.reaction = Reaction(
+            ReactionName.INVITATIONS,
+            reactions,
+            lambda numbered: numbered.fact.event,
+            self._review_now,
+            limits.INVITATION_REVIEW_DELAY_S,
+        )
 
     async def start_reviewing(self, event: Event) -> None:
         """Start reviewing an event. Must be called before its invitations are stored."""
         now_ms = self._ports.clock.now_ms()
-        due_ms = now_ms + limits.INVITATION_REVIEW_MS
         await self._records.add(
-            self._records.new(event.organizer, event.id, Review(), now_ms, event=event.id, due_ms=due_ms)
+            self._records.new(event.organizer, event.id, Review(), now_ms, event=event.id)
         )
+        await self._store.request_review(event.organizer, event.id, now_ms + limits.INVITATION_JOB_DELAY_MS)
 
-    def apply_fact(self, numbered: NumberedFact) -> None:
-        self._answers.changed_events[numbered.fact.event] = numbered.fact.organizer
-
-    async def run(self) -> None:
-        """Run due reviews until cancelled."""
-        await self._work.run(self._mark_changed_due, limits.INVITATION_REVIEW_POLL_S)
-
-    async def _mark_changed_due(self) -> None:
-        """Mark the reviews of changed events as due, about once per poll interval however busy they are."""
-        now_s = self._ports.clock.monotonic_s()
-        changed = self._answers.changed_events
-        if now_s < self._next_marking_s:
-            return
-        self._next_marking_s = now_s + limits.INVITATION_REVIEW_POLL_S / 2
-        for event in list(changed):
-            organizer = changed.pop(event)
-            try:
-                record = await self._records.get(organizer, event)
-                await self._records.make_due(record, self._ports.clock.now_ms())
-            except PortError:
-                changed[event] = organizer
-                raise
+    async def _review_now(self, organizer: str, event: str) -> None:
+        await self._store.request_review(organizer, event, self._ports.clock.now_ms())
 
     async def _review(self, record: Record[Review]) -> None:
         """Start the mailing for a change or cancellation, queue webhooks, and schedule the next review."""
         organizer = record.document.organizer
         now_ms = self._ports.clock.now_ms()
+        await self._ports.queries.sync_reads()  # avoid a stale read: the next review may be weeks away
         view = await self._ports.queries.event(record.id)
         event = None if view is None else view.event
         is_cancelled = event is not None and event.status is EventStatus.CANCELLED
@@ -135,7 +112,7 @@ class InvitationReviews:
             await self._records.remove(organizer, record.id)
         else:
             await self._records.change(
-                record, Review(is_cancelled, changed_version), due_ms=now_ms + limits.INVITATION_REVIEW_MS
+                record, Review(is_cancelled, changed_version), due_ms=event.spec.ends_ms()
             )
 
     async def _queue_answer_webhooks(self, event: Event, block: Block, guests: GuestList) -> None:

@@ -114,8 +114,6 @@ class BooksReader:
         else:
             is_read_by_account = await self._statements.read_until(organizer, now_ms, required=should_close)
             cutoff_ms = self._ports.clock.now_ms()
-            # Updating the journal schedules corrections of outdated invoices. Issue those before reading.
-            await self._journal.catch_up()
             await self._reconciler.correct_now(organizer)
         journal_position = await self._journal.catch_up()
         events = await self._load_events(organizer)

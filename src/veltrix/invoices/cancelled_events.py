@@ -17,11 +17,13 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.commands import SettleAccount
 from veltrix.domain.credentials import Signer
+from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.invoices.bills import orders_of
 from veltrix.invoices.reconciler import InvoiceReconciler
 from veltrix.jobs.due_work import DueWork, Retries
+from veltrix.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.queries import Filter
@@ -53,6 +55,7 @@ class CancelledEvents:
         system_commands: SystemCommands,
         reconciler: InvoiceReconciler,
         retries: Retries,
+        reactions: ReactionStore,
     ) -> None:
         self._ports = ports
         self._event_cache = event_cache
@@ -63,9 +66,9 @@ class CancelledEvents:
         self._work = DueWork(
             WorkKind.CANCELLED_EVENT, self._records, self._settle_page, retries, concurrency=1
         )
+        self.reaction = Reaction(ReactionName.CANCELLED_EVENTS, reactions, _cancelled_event, self._schedule)
 
-    async def event_cancelled(self, organizer: str, event: str) -> None:
-        """Schedule the settlement of an event that was cancelled."""
+    async def _schedule(self, organizer: str, event: str) -> None:
         now_ms = self._ports.clock.now_ms()
         await self._records.add(
             self._records.new(organizer, event, Settlement(), now_ms, event=event, due_ms=now_ms)
@@ -118,3 +121,7 @@ class CancelledEvents:
         name = f"{registration.id}/{registration.version}"
         if await self._commands.submit_named(cached_event, command, "cancelled event", name) is None:
             raise Problem("overloaded")
+
+
+def _cancelled_event(numbered: NumberedFact) -> str | None:
+    return numbered.fact.event if numbered.fact.kind is FactKind.EVENT_CANCELLED else None

@@ -4,7 +4,7 @@ For example, Ada orders four occurrences of a workshop together (a "booking"). S
 one invoice, which is stored in one of them, the billing registration. The business rules see only one
 occurrence at a time, so they cannot correct the invoice when she cancels another. Instead:
 
-1. `review` loads the order's `Bill`: its current charges, and its invoices and credit notes (`documents`).
+1. A reaction calls `review`, which loads the order's `Bill`: its charges, invoices and credit notes.
 2. If charges and invoice disagree, it stores an `InvoiceCheck` for any server process to pick up.
 3. `_reconcile` submits the command that replaces the invoice.
 
@@ -13,8 +13,6 @@ Reads are preceded by `queries.sync_reads()`, because a replaced database primar
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Collection
 from contextlib import suppress
 from typing import Final
 
@@ -25,7 +23,6 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import INVOICE_ISSUED, NumberedFact
-from veltrix.domain.identifiers import ORDER, REGISTRATION
 from veltrix.domain.money.invoicing import invoice_payload, is_rebooked, transferred_ticket_numbers
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
@@ -34,10 +31,11 @@ from veltrix.domain.rules_versions import Since
 from veltrix.invoices.bills import Bill, Bills, orders_of
 from veltrix.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.jobs.due_work import DueWork, Retries
+from veltrix.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import SystemCommands
+from veltrix.journal.conversion import concerns_journal
 from veltrix.ports.registration import Ports
-from veltrix.records.bookings import BOOKING
 from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
@@ -64,6 +62,7 @@ class InvoiceReconciler:
         bills: Bills,
         prefixes: InvoicePrefixOperations,
         retries: Retries,
+        reactions: ReactionStore,
     ) -> None:
         self._ports = ports
         self._gateway = gateway
@@ -71,29 +70,8 @@ class InvoiceReconciler:
         self.bills = bills
         self._prefixes = prefixes
         self._checks = RecordStore(ports.documents, signer, ports.entropy, "invoice_check", InvoiceCheck)
-        self._changed_orders: dict[tuple[str, str], str] = {}
-        """The orders to review: maps (organizer, order id) to the id of one of the order's registrations."""
-        self._work = DueWork(WorkKind.INVOICE, self._checks, self._step, retries)
-
-    async def charges_changed(self, organizer: str, orders: Collection[str]) -> None:
-        """Review these orders. The accounting journal calls this at least once for each changed charge."""
-        # An organizer without an invoice number prefix has no issued or requested invoices.
-        if not await self._prefixes.has_any(organizer):
-            return
-        await self._ports.queries.sync_reads()
-        for order in orders:
-            if (registration := await self._find_registration(organizer, order)) is not None:
-                await self.review(registration, order)
-
-    def apply_fact(self, numbered: NumberedFact) -> None:
-        """Queue a review of the orders affected by a committed change (fact), such as a payment."""
-        fact = numbered.fact
-        registration = fact.registration
-        if registration is None or fact.reason == INVOICE_ISSUED or not _may_share_order(registration):
-            return
-        for order in orders_of(registration):
-            self._changed_orders[fact.organizer, order] = registration.id
-        self._work.wake()
+        self.work = DueWork(WorkKind.INVOICE, self._checks, self._step, retries)
+        self.reaction = Reaction(ReactionName.INVOICES, reactions, _subject_of, self._review_orders)
 
     async def review(self, registration: Registration, order: str) -> None:
         """Schedule the work that the order's invoice needs, if any."""
@@ -112,13 +90,13 @@ class InvoiceReconciler:
         await self._checks.update(
             event.organizer, check_id, lambda _: check, now_ms, event=event.id, due_ms=due_ms
         )
-        self._work.wake()
+        self.work.wake()
 
     async def issue_requested_invoice(self, registration_id: str) -> None:
         """Issue the invoice of a booking now, so that it exists when the buyer gets the response."""
         registration = await self._ports.queries.registration(registration_id)
         if registration is not None and (order := order_awaiting_invoice(registration)) is not None:
-            with suppress(Problem):  # on failure, `charges_changed` still schedules the invoice
+            with suppress(Problem):  # on failure, the reaction still schedules the invoice
                 await self._reconcile(InvoiceCheck(order, registration_id, self._ports.clock.now_ms()))
 
     async def correct_now(self, organizer: str) -> None:
@@ -126,6 +104,7 @@ class InvoiceReconciler:
 
         Raises `Problem` if it must be retried.
         """
+        await self.reaction.catch_up()
         async for record in self._checks.scan(organizer):
             if record.document.due_ms != _NEVER:
                 try:
@@ -134,35 +113,12 @@ class InvoiceReconciler:
                     if problem.code != "upgrade_in_progress":  # may last indefinitely, so do not retry
                         raise
 
-    async def run(self) -> None:
-        """Issue and correct invoices until cancelled."""
-        await self._work.run(self._review_changed_orders)
-
-    async def _find_registration(self, organizer: str, order: str) -> Registration | None:
-        """Return any registration of the order, derived from the order id or else from the journal."""
-        queries = self._ports.queries
-        # An order id usually differs only in its prefix from the id of its registration or booking.
-        id_suffix = order.removeprefix(ORDER)
-        registration = await queries.registration(REGISTRATION + id_suffix)
-        registration = registration or await self.bills.finder.first_of_booking(
-            organizer, BOOKING + id_suffix
-        )
-        if registration is not None:
-            return registration
-        for registration_id in await self._ports.journal.registrations_of(organizer, order, limit=1):
-            return await queries.registration(registration_id)
-        return None
-
-    async def _review_changed_orders(self) -> None:
-        if self._changed_orders:
-            # Let related changes accumulate, so that their order is reviewed once.
-            await asyncio.sleep(limits.INVOICE_GATHER_S)
-            await self._ports.queries.sync_reads()
-        for organizer, order in list(self._changed_orders):
-            registration_id = self._changed_orders.pop((organizer, order))
-            if await self._prefixes.has_any(organizer) and (
-                registration := await self._ports.queries.registration(registration_id)
-            ):
+    async def _review_orders(self, organizer: str, registration_id: str) -> None:
+        # An organizer without an invoice number prefix has no issued or requested invoices.
+        if await self._prefixes.has_any(organizer) and (
+            registration := await self._ports.queries.registration(registration_id)
+        ):
+            for order in orders_of(registration):
                 await self.review(registration, order)
 
     async def _step(self, record: Record[InvoiceCheck]) -> None:
@@ -222,6 +178,19 @@ class InvoiceReconciler:
     async def _load(self, check: InvoiceCheck) -> Bill | None:
         registration = await self._ports.queries.registration(check.registration)
         return None if registration is None else await self.bills.load(registration, check.order)
+
+
+def _subject_of(numbered: NumberedFact) -> str | None:
+    """Return the id of a registration whose orders may need an invoice or a correction after this fact."""
+    fact = numbered.fact
+    registration = fact.registration
+    if registration is None or fact.reason == INVOICE_ISSUED:
+        return None
+    # Under rules without accounts, a fact shows neither its charges nor whether its order is shared.
+    may_be_outdated = (
+        concerns_journal(fact) if registration.account is UNSET else registration.invoices and fact.charges
+    )
+    return registration.id if may_be_outdated or _may_share_order(registration) else None
 
 
 def _may_share_order(registration: Registration) -> bool:

@@ -176,15 +176,15 @@ class DueWork(Generic[_T]):
         """Begin the next round now."""
         self._wake.set()
 
-    async def run(self, prepare: Callable[[], Awaitable[None]] | None = None, poll_s: float = 0.0) -> None:
-        """Work until cancelled. `prepare` runs before each round, to make records due."""
-        await self._repeat(self.run_round, prepare, poll_s)
+    async def run(self, poll_s: float = 0.0) -> None:
+        """Work until cancelled."""
+        await self._repeat(self.run_round, poll_s)
 
-    async def run_overlapping(self, prepare: Callable[[], Awaitable[None]]) -> None:
+    async def run_overlapping(self) -> None:
         """Work until cancelled, starting a new step as soon as one ends. Suits steps that mostly wait."""
         self._is_overlapping = True
         try:
-            await self._repeat(self._start_due_steps, prepare, poll_s=0.0)
+            await self._repeat(self._start_due_steps, poll_s=0.0)
         finally:
             self._is_overlapping = False
             for task in self._running.values():
@@ -239,32 +239,22 @@ class DueWork(Generic[_T]):
 
         self._running[_key(record)] = asyncio.create_task(work())
 
-    async def _repeat(
-        self, work: Callable[[], Awaitable[int]], prepare: Callable[[], Awaitable[None]] | None, poll_s: float
-    ) -> None:
-        """Call `prepare` and `work` in a loop, pausing whenever `work` returns 0."""
+    async def _repeat(self, work: Callable[[], Awaitable[int]], poll_s: float) -> None:
+        """Call `work` in a loop, pausing whenever it returns 0."""
         failures = 0
         while True:
             self._wake.clear()
-            due_count = 0
-            errors = list[Exception]()
             try:
-                if prepare is not None:
-                    await prepare()
-            except (PortError, Problem) as error:
-                errors.append(error)
-            try:
-                due_count = await work()
+                due_count, failures = await work(), 0
             except Exception as error:  # catch everything, because nothing would restart this loop
-                errors.append(error)
-            failures = failures + 1 if errors else 0
-            if _should_log(failures):
-                _log.warning(
-                    _message("work_not_read", self._kind),
-                    kind=self._kind,
-                    error=str(errors[0]),
-                    failures=failures,
-                )
+                due_count, failures = 0, failures + 1
+                if _should_log(failures):
+                    _log.warning(
+                        _message("work_not_read", self._kind),
+                        kind=self._kind,
+                        error=str(error),
+                        failures=failures,
+                    )
             if not due_count:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(poll_s or limits.JOB_POLL_S):

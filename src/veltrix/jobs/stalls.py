@@ -42,6 +42,7 @@ class WorkKind(StrEnum):
     BOUNCES = "bounces"
     SERIES = "series"
     ANSWER_FILE = "answer_file"
+    REACTION = "reaction"
     WALLET_PASS = "wallet_pass"  # noqa: S105 - a ticket in a phone's wallet
 
 
@@ -61,6 +62,7 @@ DOCUMENT_KINDS: Final = {
     WorkKind.INVITATION: "invitation-review",
     WorkKind.BOUNCES: "bounce_inbox",
     WorkKind.ANSWER_FILE: "answer_file",
+    WorkKind.REACTION: "reaction_backlog",
     WorkKind.SERIES: "series",
     WorkKind.WALLET_PASS: "wallet-pass",
 }

@@ -22,11 +22,12 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.jobs.runner import KIND as JOB
 from veltrix.journal.balance import sums_of_account, sums_of_rows
 from veltrix.journal.conversion import FactConverter, concerns_journal
-from veltrix.journal.journal import is_in_ledger, scan_rows
+from veltrix.journal.journal import scan_rows
 from veltrix.journal.rebookings_legacy import LegacyRebookings
 from veltrix.ports.documents import Documents
 from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, JournalStore, RowFilter, RowPosition
 from veltrix.ports.queries import Queries
+from veltrix.records.fact_reader import is_in_ledger
 
 
 @dataclass(slots=True)
@@ -72,7 +73,7 @@ class _DerivedJournal:
         ends = {head.partition: head.next_seq - 1 for head in heads if head is not None}
         for partition, end in ends.items():
             while (seq := self.last_seqs[partition]) < end:
-                facts = await self._queries.facts(partition, seq, limits.JOURNAL_PAGE_FACTS)
+                facts = await self._queries.facts(partition, seq, limits.READER_PAGE_FACTS)
                 if not facts:
                     break
                 await self._add(partition, facts)

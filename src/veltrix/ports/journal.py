@@ -76,7 +76,7 @@ class MonthFilter:
 
 
 class Cursor(NamedTuple):
-    """The last fact of a partition that was converted to rows."""
+    """The last fact of a partition that a reader has handled."""
 
     seq: int = 0
     mark: str = ""

@@ -101,10 +101,23 @@ class LinkedInvitation(NamedTuple):
     message: str
 
 
+class Review(msgspec.Struct):
+    """The stored review state of one event: which mailings to invitees were already started."""
+
+    has_sent_cancellation: bool = False
+    changed_version: int = 0
+    """The event's version after the last change that invitees were notified of."""
+
+
 class InvitationStore:
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
         self._signer = signer
         self._records = RecordStore(documents, signer, entropy, KIND, Block)
+        self.reviews = RecordStore(documents, signer, entropy, "invitation-review", Review)
+
+    async def request_review(self, organizer: str, event: str, due_ms: int) -> None:
+        """Have the event's invitations reviewed by this time, if it has any."""
+        await self.reviews.make_due(await self.reviews.get(organizer, event), due_ms)
 
     async def by_link(self, event: Event, text: str) -> LinkedInvitation:
         """Resolve an invitation link.

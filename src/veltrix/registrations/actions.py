@@ -748,8 +748,6 @@ class RegistrationOperations:
         access.add_preconditions(envelope)
         await self._check_if_match(request, access, envelope)
         await self._submitter.mail_limit.check_change(envelope, access.cached_event.event, registration)
-        # Schedule a refund check in advance, in case the command makes money refundable.
-        await self._submitter.announcer.announce(envelope.organizer, registration, command)
         response = await self._submitter.submit(
             request, identity, envelope, access.cached_event.partition, access.location
         )

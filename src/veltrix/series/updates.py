@@ -28,9 +28,8 @@ from veltrix.commands.booked_occurrences import holds_pass
 from veltrix.commands.buyers import find_buyer
 from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.commands.event_cache import EventCache
-from veltrix.commands.submitter import CommandSubmitter
+from veltrix.commands.feature_interfaces import RefundMails
 from veltrix.domain import limits
-from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, SeriesAnnouncement, SeriesMembership
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import paying_previous_holders
@@ -261,7 +260,7 @@ class SeriesUpdates:
         clock: Clock,
         links: Links,
         event_cache: EventCache,
-        submitter: CommandSubmitter,
+        refund_mails: RefundMails,
         jobs: JobRunner,
         generator: OccurrenceGenerator,
         mails: SeriesChangeNotifier,
@@ -271,7 +270,7 @@ class SeriesUpdates:
         self._clock = clock
         self._links = links
         self._event_cache = event_cache
-        self._submitter = submitter
+        self._refund_mails = refund_mails
         self._jobs = jobs
         self._generator = generator
         self._store = generator.store
@@ -617,10 +616,7 @@ class SeriesUpdates:
         async for page in registration_pages(self._queries, Filter(event, ACTIVE)):
             await context.throttle()
             for registration in page:
-                # `told` marks the recipient as already informed.
-                await self._submitter.announcer.announce(
-                    context.organizer, registration, ReturnMoney(registration.id), told=True
-                )
+                await self._refund_mails.suppress_refund_mail(context.organizer, registration)
 
     async def _notify_attendees(self, context: _Context, series: Series) -> None:
         """Send each attendee one mail about all their occurrences. A retry sends no duplicates."""

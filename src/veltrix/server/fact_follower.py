@@ -26,6 +26,7 @@ class FactFollower:
     """Calls the `on_fact` listeners with every new fact.
 
     If facts were lost, the `on_loss` listeners are called with the partition, to discard their derived state.
+    The `on_head` listeners get each polled position of the ledger.
     """
 
     def __init__(
@@ -34,11 +35,13 @@ class FactFollower:
         gateway: CommandGateway,
         on_fact: Sequence[Callable[[NumberedFact], None]],
         on_loss: Sequence[Callable[[int], None]],
+        on_head: Sequence[Callable[[PartitionHead], None]],
     ) -> None:
         self._feed = feed
         self._gateway = gateway
         self._on_fact = on_fact
         self._on_loss = on_loss
+        self._on_head = on_head
         self._next_expected: dict[int, int] = {}
         """The number of the next expected fact, by partition."""
         self._awaited_seq: dict[int, int] = {}
@@ -93,6 +96,8 @@ class FactFollower:
         # `relayed_seq` is the number of the last fact that was published to the feed.
         is_behind = head.relayed_seq >= self._next_expected.get(head.partition, 0)
         self._awaited_seq[head.partition] = head.relayed_seq if is_behind else 0
+        for listener in self._on_head:
+            listener(head)
 
     def _report_loss(self, partition: int) -> None:
         self._next_expected.pop(partition, None)

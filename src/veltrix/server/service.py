@@ -15,6 +15,7 @@ from typing import Any, Final
 from veltrix.commands.progress import OffsetPoller
 from veltrix.commands.settings import Settings
 from veltrix.domain import limits
+from veltrix.jobs.reactions import Backlogs
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
@@ -26,7 +27,7 @@ from veltrix.server.manual_pages import ManualPages
 from veltrix.server.middleware import Middleware
 from veltrix.server.wiring.api import all_handlers
 from veltrix.server.wiring.arguments import argument_loaders
-from veltrix.server.wiring.facts import fact_follower
+from veltrix.server.wiring.facts import all_reactions, fact_follower
 from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Externals, Foundation
 from veltrix.server.wiring.site import PublicEvents, page_renderer
@@ -79,7 +80,11 @@ class RegistrationService:
         )
         base.router.bind(self.app.paths)
 
-        self._facts = fact_follower(base, features, self._preloader)
+        self.reactions = all_reactions(base, features)
+        self._backlogs = Backlogs(
+            base.stores.reactions, self.reactions, base.stores.retries, self.jobs.create_throttle
+        )
+        self._facts = fact_follower(base, features, self.reactions, self._preloader)
         self._offset_polling = OffsetPoller(
             base.ports.queries,
             base.ports.clock,
@@ -110,6 +115,8 @@ class RegistrationService:
             "heartbeat": base.stream_hub.send_heartbeats(),
             "jobs": self.jobs.run(),
             "journal": base.journal.run(self.jobs.create_throttle),
+            **{f"reaction-{each.name}": each.run(self.jobs.create_throttle) for each in self.reactions},
+            "backlogs": self._backlogs.work.run(),
             "payments": features.online_payments.run(),
             "provider-statements": features.online_payments.statements.work.run(
                 poll_s=limits.STATEMENT_POLL_S
@@ -118,20 +125,20 @@ class RegistrationService:
             "unaccounted-payments": features.unaccounted.run(),
             "wallets": features.wallet_updates.run(),
             "bookings": features.bookings.coordinator.work.run(),
-            "cards": features.passes.visits.run(),
+            "cards": features.passes.visits.work.run(),
             "draws": features.draw_worker.run(),
             "answers": features.answer_deletion.run(),
             "answer-files": features.answer_files.cleanup.work.run(),
             "series": features.series.generator.run(),
             "invoices": features.invoices.keys.run(),
-            "invoice-reviews": base.billing.reconciler.run(),
+            "invoice-reviews": base.billing.reconciler.work.run(),
             "cancelled-events": base.billing.cancelled_events.run(),
-            "refund-files": features.bank_refunds.files.run(),
+            "refund-files": features.bank_refunds.files.work.run(),
             "bounces": features.mails.inboxes.work.run(),
             "audit-log": base.audit_log.run(),
             "measurements": features.measurements.run(),
             "monitor": self.monitor.run(),
-            "invitations": features.invitations.reviews.run(),
+            "invitations": features.invitations.reviews.work.run(),
         }
         if base.http_processes is None:  # only a cluster can lose its database and keep running
             tasks["preloading"] = self._preloader.run()

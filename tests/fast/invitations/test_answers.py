@@ -14,7 +14,7 @@ from tests.support.invitations import GRACE, PAID, InvitingOrganizer, inviting_o
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import in_simulated_time
 from tests.support.platform import order_body
-from veltrix.domain import limits
+from tests.support.restarts import disconnect_feed
 from veltrix.ports.notification.admin_actions import AdminActionKind
 
 
@@ -190,13 +190,13 @@ async def test_an_expired_reservation_reopens_the_invitation():
 
 
 @in_simulated_time
-async def test_periodic_review_sends_webhooks_for_changes_that_it_was_not_notified_of(monkeypatch):
-    monkeypatch.setattr("veltrix.invitations.reviews.InvitationReviews.apply_fact", lambda *_: None)
-    monkeypatch.setattr(limits, "INVITATION_REVIEW_MS", 60_000)
+async def test_webhook_reports_an_answer_whose_fact_was_not_published():
     async with inviting_organizer() as inviter:
         await subscribe(inviter)
         link = await inviter.invite()
         await queued_webhooks(inviter)
+        await asyncio.sleep(60)  # the review of the new invitation is over
+        disconnect_feed(inviter.platform)
         await inviter.accept(link)
         await asyncio.sleep(60)
         assert await last_webhook_and_answer(inviter) == ("accepted", "yes")

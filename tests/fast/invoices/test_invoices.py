@@ -43,11 +43,11 @@ from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.money.orders import order_of
 from veltrix.formatting.formats import format_day
 from veltrix.invoices import number_prefixes
 from veltrix.invoices.content import read_requested_invoice
 from veltrix.invoices.layout import render_input_of
+from veltrix.jobs.reactions import Backlog
 from veltrix.notification.mail.ticket_lines import balance_of
 
 # Indexes of the workbook's sheets and of their columns.
@@ -468,10 +468,7 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
             ]
             return [document["total_minor"] for document in documents[-2:]] == [2 * 11900, 11900]
 
-        order = order_of(await platform.ledger.registration(registration))
-        await foundation.billing.charges_changed(
-            "acme", [order]
-        )  # as the journal does when it converts old facts
+        await foundation.stores.reactions.add_backlog(Backlog(partition=0))  # as after an update
         await eventually(is_corrected)
 
 

@@ -6,6 +6,7 @@ corrected by a credit note and a new invoice. Version 10 of the business rules, 
 instead moved invoice lines along with a transferred ticket.
 """
 
+import asyncio
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
@@ -15,6 +16,7 @@ from tests.support.invoices.bookings import invoices
 from tests.support.invoices.business import ADDRESS, SELLER, post_payment, request_invoice
 from tests.support.payments.shop import eventually, online_shop
 from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.restarts import LOSS_NOTICED_S, disconnect_feed
 from tests.support.series.bookings import book, booking_body, paid_dates
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series
@@ -296,15 +298,11 @@ async def test_the_invoice_of_a_booking_that_is_still_held_is_corrected():
 
 
 async def test_invoice_is_corrected_even_if_the_published_fact_was_missed():
-    """The domain event (fact) is dropped, but the money journal also reports the changed charge."""
     async with platform_with_series() as (platform, events):
         first, second = await create_invoiced_booking(platform, events[:2])
-
-        async def drop_received_facts():
-            platform.service.foundation.billing.reconciler._changed_orders.clear()
-
-        platform.service.foundation.billing.reconciler._review_changed_orders = drop_received_facts
+        disconnect_feed(platform)
         await post(platform, second, "cancel")
+        await asyncio.sleep(LOSS_NOTICED_S)
         assert await documents(platform, first) == company_documents(2, -2, 1)
 
 

@@ -34,7 +34,7 @@ async def test_slow_step_or_failed_poll_does_not_block_other_records():
 
         records.due = fail_once
         work = DueWork(WorkKind.PAYMENT, records, step, foundation.stores.retries, concurrency=2)
-        worker = asyncio.create_task(work.run_overlapping(prepare=lambda: asyncio.sleep(0)))
+        worker = asyncio.create_task(work.run_overlapping())
         await asyncio.sleep(100)
         worker.cancel()
         await asyncio.wait([worker])
@@ -55,7 +55,7 @@ async def test_start_now_respects_the_concurrency_limit_and_leases_started_recor
             WorkKind.PAYMENT, records, lambda _: asyncio.sleep(9), foundation.stores.retries, concurrency=2
         )
         assert not await work.start_now(urgent[0])
-        worker = asyncio.create_task(work.run_overlapping(prepare=lambda: asyncio.sleep(0)))
+        worker = asyncio.create_task(work.run_overlapping())
         await asyncio.sleep(1)
         assert [await work.start_now(record) for record in urgent] == [True, True, False]
         stored = [await records.get("acme", record.id) for record in urgent]

@@ -7,10 +7,12 @@ memory, under a given version of the business rules.
 
 import asyncio
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
-from tests.support.journal import Observer, Sale, create_journal
+from tests.support.domain.partition import ORGANIZER
+from tests.support.journal import Sale, create_journal
 from tests.support.manual_clock import ManualClock
 from tests.support.observability.samples import total
 from tests.support.platform import until
@@ -49,7 +51,7 @@ class CheckedSale(Sale):
         self.store = FaultyJournalStore()
         self.metrics = Metrics()
         self.balance = BalanceCheck(self.store, self.metrics)
-        self.journal = create_journal(self.ledger, self.store, balance=self.balance)
+        self.journal = create_journal(self.ledger, self.store, on_stored=self.balance.rows_stored)
 
     def sell(self):
         registration = self.register("std")
@@ -130,21 +132,21 @@ async def test_lag_persists_across_retries_until_rows_are_stored(monkeypatch):
     monkeypatch.setattr(limits, "JOURNAL_DELAY_S", 0.001)
     sale = Sale()
     clock = ManualClock()
-    observer = Observer()
+    store = MemoryJournal()
     sale.register("std")
-    journal = create_journal(sale.ledger, MemoryJournal(), observer=observer, clock=clock)
+    journal = create_journal(sale.ledger, store, clock=clock)
     attempts = []
 
     async def count_attempt():
         attempts.append(clock.ms)
 
-    observer.error = Unavailable("the disk")
+    store.append = AsyncMock(side_effect=Unavailable("the disk"))
     clock.ms += 200_000
     task = asyncio.create_task(journal.run(lambda: count_attempt))
     await until(lambda: len(attempts) > 2)
     assert journal.lag_s == pytest.approx(200)
-    observer.error = None
+    del store.append
     await until(lambda: journal.lag_s == 0)
-    assert observer.orders
+    assert await journal.rows(ORGANIZER)
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)

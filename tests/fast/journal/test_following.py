@@ -2,7 +2,7 @@
 
 The journal derives its rows from facts (domain events), which are delivered to it or read from the ledger,
 the authoritative database. `Sale` produces facts in memory, under the newest business rules or an older
-version. An `Observer` records the orders whose charges a journal reports.
+version.
 """
 
 import asyncio
@@ -10,13 +10,12 @@ import asyncio
 import pytest
 
 from tests.support.domain.partition import ORGANIZER
-from tests.support.journal import Observer, Sale, all_rows, create_journal
+from tests.support.journal import Sale, all_rows, create_journal
 from tests.support.money_stories.in_process import VirtualClock
 from tests.support.outages import in_simulated_time
 from tests.support.platform import until
 from veltrix.adapters.memory import MemoryJournal
 from veltrix.domain import limits
-from veltrix.domain.money.orders import order_of
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 
@@ -44,11 +43,11 @@ class FlakyJournalStore(MemoryJournal):
 
 @pytest.fixture(autouse=True)
 def small_pages(monkeypatch):
-    monkeypatch.setattr(limits, "JOURNAL_PAGE_FACTS", 3)
+    monkeypatch.setattr(limits, "READER_PAGE_FACTS", 3)
     monkeypatch.setattr(limits, "JOURNAL_PAGE_ROWS", 4)
     monkeypatch.setattr(limits, "JOURNAL_DELAY_S", 0.001)
-    monkeypatch.setattr(limits, "JOURNAL_STANDBY_S", 0.01)
-    monkeypatch.setattr(limits, "JOURNAL_TAKEOVER_S", 0.2)
+    monkeypatch.setattr(limits, "READER_STANDBY_S", 0.01)
+    monkeypatch.setattr(limits, "READER_TAKEOVER_S", 0.2)
 
 
 def sell(sale, count):
@@ -111,7 +110,7 @@ async def test_delivered_facts_need_no_ledger_read_and_free_tickets_no_write():
 @pytest.mark.parametrize("lost", [slice(0), slice(0, 3), slice(4, 6), slice(9, None)])
 @pytest.mark.parametrize("buffer_size", [2, 100])
 async def test_missed_or_evicted_facts_are_read_from_the_ledger(lost, buffer_size, monkeypatch):
-    monkeypatch.setattr(limits, "JOURNAL_BUFFERED_FACTS_MAX", buffer_size)
+    monkeypatch.setattr(limits, "READER_BUFFERED_FACTS_MAX", buffer_size)
     sale = sell(Sale(), 4)
     journal = create_journal(sale.ledger, MemoryJournal())
     delivered = list(sale.ledger.all)
@@ -133,37 +132,18 @@ async def test_journal_drops_rows_of_facts_lost_in_a_ledger_restore(sold_since):
     assert await all_rows(create_journal(restored.ledger, store)) == await rebuild_rows(restored)
 
 
-async def test_observer_is_notified_of_charges_before_they_are_stored():
-    """A failed notification is retried. Payments cause no notification."""
-    sale = Sale()
-    store = MemoryJournal()
-    observer = Observer()
-    journal = create_journal(sale.ledger, store, observer=observer)
-    registration = sale.register("std")
-    observer.error = Unavailable("away")
-    with pytest.raises(Unavailable):
-        await journal.catch_up()
-    assert await journal.rows(ORGANIZER) == []
-    observer.error = None
-    await journal.catch_up()
-    sale.pay(registration, 10_000)
-    await journal.catch_up()
-    assert observer.orders == [(ORGANIZER, order_of(sale.partition.registration(registration)))]
-
-
 async def test_background_task_stores_old_and_new_facts_with_retries_and_throttling():
     sale = sell(Sale(), 2)
     store = FlakyJournalStore(fails=True)
-    observer = Observer()
     throttle_calls = []
 
     async def throttle():
         throttle_calls.append(None)
 
-    journal = create_journal(sale.ledger, store, observer=observer)
+    journal = create_journal(sale.ledger, store)
     task = asyncio.create_task(journal.run(lambda: throttle))
     try:
-        await until(lambda: len(set(observer.orders)) == 2)
+        await until(lambda: store.writes > 1)
         deliver_facts(journal, sell(sale, 1).ledger.all[-3:])
         async with asyncio.timeout(30):
             while len(await journal.rows(ORGANIZER)) < 9:  # noqa: ASYNC110 - the store signals nothing
@@ -178,29 +158,29 @@ async def test_only_one_process_writes_and_another_takes_over_when_it_dies():
     sale = Sale()
     store = FlakyJournalStore()
     clock = VirtualClock(asyncio.get_running_loop())
-    observers = [Observer() for _ in range(3)]
+    writers = set()
     journals = {
-        observer: create_journal(sale.ledger, store, observer=observer, clock=clock) for observer in observers
+        name: create_journal(
+            sale.ledger, store, clock=clock, on_stored=lambda *_, name=name: writers.add(name)
+        )
+        for name in "abc"
     }
 
     async def throttle():
         pass
 
     async def writers_of_sales(count):
-        """Sell `count` tickets, and return the observers of the journals that wrote rows."""
-        for observer in observers:
-            observer.orders.clear()
+        """Sell `count` tickets, and return the names of the journals that wrote rows."""
+        writers.clear()
         for _ in range(count):
             facts = sell(sale, 1).ledger.all[-3:]
             for journal in journals.values():
                 deliver_facts(journal, facts)
             for journal in journals.values():
                 assert await all_rows(journal) == await rebuild_rows(sale)
-        return [observer for observer in observers if observer.orders]
+        return writers
 
-    tasks = {
-        observer: asyncio.create_task(journals[observer].run(lambda: throttle)) for observer in observers
-    }
+    tasks = {name: asyncio.create_task(journal.run(lambda: throttle)) for name, journal in journals.items()}
     while journals:
         await writers_of_sales(2)
         journals = dict(reversed(journals.items()))

@@ -248,7 +248,7 @@ async def test_failed_refund_stays_listed_until_returned_in_another_way():
         async def submit_with_webhook(record, command, part):
             settled = await submit(record, command, part)
             if part.endswith("/failed") and not webhooks:
-                webhooks.append(await payments.make_due("acme", payment))
+                webhooks.append(await payments.note_webhook("acme", payment))
             return settled
 
         payments.refunds._submit = submit_with_webhook
@@ -296,34 +296,6 @@ async def test_refund_returned_in_another_way_counts_once(recorded, returned):
         assert (await platform.organizer.get(path)).json()["registration"]["payment"]["paid_minor"] == 3750
         await cancel_as_attendee(platform, link)
         await wait_for_refund(provider, payment, 1250)
-
-
-@pytest.mark.parametrize("cause", ["given back", "paid again by transfer"])
-async def test_refund_is_scheduled_even_if_the_fact_listener_misses_it(cause):
-    """A listener normally wakes the refund worker when a registration changes.
-
-    With that listener removed, the request itself must schedule the work.
-    """
-    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
-        registration, link, payment = await buy_online(platform, provider, event)
-        records = platform.service.features.online_payments.records
-
-        async def is_idle():
-            return (await records.get("acme", payment)).document.due_ms > platform.clock.now_ms() + 3_600_000
-
-        await eventually(is_idle)
-        follower = platform.service._facts
-        learn = platform.service.features.online_payments.on_fact
-        assert learn in follower._on_fact
-        follower._on_fact = [listener for listener in follower._on_fact if listener != learn]
-        if cause == "given back":
-            response = await cancel_as_attendee(platform, link)
-        else:
-            path = f"/v1/registrations/{registration}/payments"
-            response = await platform.organizer.post(path, json={"amount_minor": 2500})
-        assert response.status_code == 200, response.text
-        record = await records.get("acme", payment)
-        assert 0 < record.document.due_ms <= platform.clock.now_ms() + 60_000
 
 
 async def test_pinned_rules_refuse_a_percentage_for_a_cancelled_event(monkeypatch):

@@ -55,7 +55,7 @@ def shown_balances(responses):
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.folder.name)
 async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, monkeypatch):
     """The background balance check and the audit also accept the journal. The audit detects a deleted row."""
-    monkeypatch.setattr(limits, "JOURNAL_PAGE_FACTS", 5)  # so that past states are checked too
+    monkeypatch.setattr(limits, "READER_PAGE_FACTS", 5)  # so that past states are checked too
     monkeypatch.setattr(limits, "JOURNAL_CHECKS_AT_ONCE", limits.JOURNAL_UNCHECKED_MAX)
     config = config_of(tmp_path)
     data = tmp_path / "data"
@@ -70,7 +70,9 @@ async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, 
         rebookings = LegacyRebookings(documents, signer_of(config), SystemEntropy())
         metrics = Metrics()
         balance = BalanceCheck(store, metrics)
-        journal = create_journal(ledger, store, PARTITIONS, rebookings=rebookings, balance=balance)
+        journal = create_journal(
+            ledger, store, PARTITIONS, rebookings=rebookings, on_stored=balance.rows_stored
+        )
         rows = await all_rows(journal, ORGANIZER)
         await balance.check_next()
         assert total(metrics, "veltrix_journal_checks_total", outcome="unbalanced") == 0

@@ -55,7 +55,6 @@ from veltrix.web.problems import Problem
 
 _FILE_ID_PREFIX: Final = "refund-"
 _MAX_CONCURRENT_STEPS: Final = 64
-_POLL_S: Final = 5.0
 
 
 class RefundFiles:
@@ -82,8 +81,6 @@ class RefundFiles:
         self._unconfirmed = unconfirmed
         self._mails = mails
         self.work = DueWork(WorkKind.REFUND_FILE, store.records, self.resume, retries, leased=False)
-        self._upgraded_partition_count = 0
-        """How many partitions had the journal at the last search for files with unreserved entries."""
 
     async def create(
         self, event: Event, can_see: Callable[[str], bool], random_id: bytes
@@ -202,24 +199,14 @@ class RefundFiles:
         )
         return unreserved_minor >= entry.amount_minor or _refund_exists(file_id, entry, occurrence)
 
-    async def run(self) -> None:
-        """Finish interrupted steps, until cancelled."""
-        await asyncio.sleep(_POLL_S)
-        await self.work.run(self.schedule_unreserved_files, _POLL_S)
-
     async def schedule_unreserved_files(self) -> None:
-        """Schedule files with unreserved entries for processing when more partitions have the journal."""
-        partitions = range(self._ports.log.identity.partitions)
-        upgraded_count = sum([await self._gateway.has_journal(partition) for partition in partitions])
-        if upgraded_count <= self._upgraded_partition_count:
-            return
+        """Schedule the files with unreserved entries, because new rules may be able to reserve them."""
         for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
             async for record in self._store.pending_files(organizer):
                 if not all(entry.reserved for entry in record.value.entries):
                     async with self._lock(organizer):
                         latest = await self._reload(record)
                         await self._save(latest, latest.value, due_ms=self._ports.clock.now_ms())
-        self._upgraded_partition_count = upgraded_count
 
     @asynccontextmanager
     async def _lock(self, organizer: str) -> AsyncIterator[Callable[[], bool]]:

@@ -87,8 +87,6 @@ class BankTransferRecorder:
         if await self._allocator.record(api_key, registration, command, identity):
             updated = await self._queries.registration(registration.id)
         else:
-            # Schedule the command's follow-up checks, such as for refunds, before it is submitted.
-            await self._submitter.announcer.announce(api_key.organizer, registration, command)
             outcome = await submit_and_wait(
                 self._clock, self._submitter.gateway, request, cached_event, identity, command
             )

@@ -3,9 +3,9 @@
 `begin` stores a `WAITING` payment. It is `OPEN` once the provider has created its payment page (the
 checkout), and ends as `PAID` or `CLOSED`. Each change is reported to the registrations by a command.
 
-Each record has a due time (0: never), at which any process runs `_step`. A provider's webhook, or a fact (a
-message that a registration changed), makes it due early. Steps can be repeated after a crash, because request
-and command ids are derived from the payment's id.
+Each record has a due time (0: never), at which any process runs `_step`. A provider's webhook or a reaction
+(`reactions.py`) makes it due early. Steps can be repeated after a crash, because request and command ids are
+derived from the payment's id.
 """
 
 from __future__ import annotations
@@ -23,7 +23,6 @@ from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import OpenPayment
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import (
@@ -49,7 +48,6 @@ from veltrix.payments.online.problems import PaymentProblemIndex
 from veltrix.payments.online.purchases import (
     Purchases,
     RecordedPaymentResult,
-    closing_periods,
     open_checkout_of,
 )
 from veltrix.payments.online.records import (
@@ -58,7 +56,6 @@ from veltrix.payments.online.records import (
     Stage,
     payment_id,
 )
-from veltrix.payments.online.refund_checks import payments_to_check
 from veltrix.payments.online.refund_takeover import RefundTakeover
 from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.payments.online.refunds_legacy import too_late_minor
@@ -154,11 +151,6 @@ class OnlinePayments:
         self._requested_polls = RequestedPolls(
             ports.clock, self.work, self._throttle, self.advance, self._latest
         )
-        self._pending_checks: dict[tuple[str, str], dict[str, int]] = {}
-        """The versions of registrations whose facts call for a check, by organizer and payment."""
-        self._holds_awaiting_close: dict[str, NumberedFact] = {}
-        """The latest fact of each registration whose hold keeps waiting for its checkout to be closed."""
-        self._must_check_failures = True  # set at the start and after an upgrade of the business rules
 
     async def begin(
         self,
@@ -406,41 +398,22 @@ class OnlinePayments:
             await self.records.change(record, record.value, due_ms=now_ms)
             self.work.wake()
 
-    def on_fact(self, numbered: NumberedFact) -> None:
-        """Queue a check of the payments that a changed registration may need refunded or closed."""
-        fact = numbered.fact
-        if (registration := fact.registration) is not None:
-            for payment in payments_to_check(registration):
-                self._pending_checks.setdefault((fact.organizer, payment), {})[registration.id] = (
-                    registration.version
-                )
-                self.work.wake()
-            if closing_periods(numbered):
-                self._holds_awaiting_close[registration.id] = numbered
-        elif fact.kind is FactKind.RULES_ADOPTED:
-            self._must_check_failures = True
-            self.work.wake()
-
-    async def make_due(self, organizer: str, payment: str, versions: Mapping[str, int] | None = None) -> None:
-        """Make a payment due: after a webhook, or after facts about registrations with these versions."""
+    async def note_webhook(self, organizer: str, payment: str) -> None:
+        """Have a payment polled, because its provider has reported a change."""
         now_ms = self._ports.clock.now_ms()
         while (record := await self.records.get(organizer, payment)) is not None:
-            for registration, version in (versions or {}).items():
-                record.value.note_version(registration, version)
-            due_ms = now_ms
-            if versions is None:  # a webhook
-                # Anybody can repeat an unsigned webhook, so only the first one gives priority.
-                is_urgent = record.value.stage is Stage.OPEN and not record.value.had_webhook
-                record.value.looked_ms, record.value.had_webhook = 0, True
-                if not is_urgent:
-                    due_ms = self._due_after_webhook(record, now_ms)
-                elif await self.work.start_now(record):
-                    return
-                else:
-                    due_ms = await self._front_of_queue_ms(now_ms) or now_ms
+            # Anybody can repeat an unsigned webhook, so only the first one gives priority.
+            is_urgent = record.value.stage is Stage.OPEN and not record.value.had_webhook
+            record.value.looked_ms, record.value.had_webhook = 0, True
+            if not is_urgent:
+                due_ms = self._due_after_webhook(record, now_ms)
+            elif await self.work.start_now(record):
+                return
+            else:
+                due_ms = await self._front_of_queue_ms(now_ms) or now_ms
             if await self.records.change(record, record.value, due_ms=due_ms) is not None:
                 break  # otherwise a worker has just stored it, perhaps before this change
-        if record is None and versions is None:  # a restore may have lost the webhook's payment
+        if record is None:  # a restore may have lost the payment
             await self._unaccounted.compare_again(organizer, now_ms)
         self.work.wake()
 
@@ -481,50 +454,7 @@ class OnlinePayments:
 
     async def run(self) -> None:
         """Work on payments that are due, until cancelled."""
-        await self.work.run_overlapping(self._prepare_round)
-
-    async def _prepare_round(self) -> None:
-        """Before each round of work, make the payments due that `on_fact` has queued."""
-        for throttle in self._throttles.values():
-            # A new payment becomes due `_RETRY_DELAY_MS` after it joins the queue.
-            throttle.forget_until(self.work.caught_up_ms - _RETRY_DELAY_MS)
-        if self._must_check_failures:
-            await self._check_failures()
-        while self._pending_checks:
-            organizer, payment = key = next(iter(self._pending_checks))
-            versions = dict(self._pending_checks[key])
-            await self.make_due(organizer, payment, versions)  # if this fails, it is repeated
-            if self._pending_checks[key] == versions:
-                del self._pending_checks[key]
-        for registration_id in [*self._holds_awaiting_close]:  # the hold's next extension retries a failure
-            await self._close_if_lost(self._holds_awaiting_close.pop(registration_id))
-
-    async def _close_if_lost(self, numbered: NumberedFact) -> None:
-        """Close a checkout whose record was lost in a restore, so that its hold can end.
-
-        It cannot be polled, so a comparison with the provider must first show whether it was paid.
-        """
-        organizer, registration = numbered.fact.organizer, numbered.fact.registration
-        checkout = None if registration is None else open_checkout_of(registration)
-        if registration is None or checkout is None or await self.records.get(organizer, checkout.id):
-            return
-        now_ms = self._ports.clock.now_ms()
-        if closing_periods(numbered) == 1:
-            await self._unaccounted.compare_again(organizer, now_ms)
-        elif await self._unaccounted.are_comparisons_finished(organizer, now_ms):
-            await self.purchases.close_lost(registration, checkout.id)
-
-    async def _check_failures(self) -> None:
-        """Queue a check of failed refunds and chargebacks, which upgraded rules may now record."""
-        self._must_check_failures = False
-        try:
-            for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
-                for record in await self.problems.list_indexed(organizer):
-                    if record.value.blocks_automatic_refunds:
-                        self._pending_checks.setdefault((organizer, record.id), {})
-        except PortError as error:
-            _log.warning("payments_not_read", error=str(error))
-            self._must_check_failures = True
+        await self.work.run_overlapping()
 
     async def _create_record(
         self, organizer: str, record_id: str, registration: Registration, payment: PaymentRecord
@@ -793,7 +723,10 @@ class OnlinePayments:
     def _throttle(self, organizer: str) -> ProviderThrottle:
         if organizer not in self._throttles:
             self._throttles[organizer] = ProviderThrottle(self._ports.clock)
-        return self._throttles[organizer]
+        throttle = self._throttles[organizer]
+        # A new payment becomes due `_RETRY_DELAY_MS` after it joins the queue.
+        throttle.forget_until(self.work.caught_up_ms - _RETRY_DELAY_MS)
+        return throttle
 
 
 def _work_kind(payment: PaymentRecord) -> WorkKind:

@@ -549,7 +549,7 @@ class OnlinePaymentOperations:
             if payment_id.startswith(CHECK_PAYMENT_PREFIX):  # a test payment of the account check
                 await self._checks.record_webhook(organizer, payment_id)
             else:
-                await self._payments.make_due(organizer, payment_id)
+                await self._payments.note_webhook(organizer, payment_id)
             if account.notice_secret and account.notice_secret_check is SecretCheck.NOT_CHECKED:
                 await self._webhooks.forget_refusals(organizer)  # they concerned the previous secret
             await self._payments.accounts.record_check(organizer, account, SecretCheck.ACCEPTED)

@@ -30,7 +30,7 @@ from veltrix.commands.booked_occurrences import (
     total_reversible_cash,
 )
 from veltrix.commands.event_cache import EventCache
-from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.feature_interfaces import RefundMails, SeriesReader
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
@@ -158,6 +158,7 @@ class BookingActions:
         audit_log: AuditLog,
         jobs: JobRunner,
         mails: BookingMails,
+        refund_mails: RefundMails,
     ) -> None:
         self._queries = queries
         self._clock = clock
@@ -168,6 +169,7 @@ class BookingActions:
         self._jobs = jobs
         self.booking_lookup = booked_occurrences
         self._mails = mails
+        self._refund_mails = refund_mails
         self.job_kind = JobKind[BookingParams, BookingProgress](
             "all-dates", BookingParams, BookingProgress, self.step, indivisible=True
         )
@@ -314,8 +316,8 @@ class BookingActions:
         for registration_id in progress.undecided:
             current = await self._load_registration(registration_id)
             command = ReturnMoney(current.id, keep=keep or UNSET, told=combined_mail or UNSET)
-            # Schedule a refund check in advance, in case the command makes money refundable.
-            await self._submitter.announcer.announce(context.organizer, current, command, told=combined_mail)
+            if combined_mail:
+                await self._refund_mails.suppress_refund_mail(context.organizer, current)
             current = _registration_after(
                 await self._submit(context, current, command, registration_id), current
             )
@@ -390,10 +392,8 @@ class BookingActions:
         is_shared = len(context.progress.parts or ()) > 1
         fee_minor = (context.progress.fees or {}).get(registration.id, UNSET)
         command = Cancel(registration.id, moved=is_shared or UNSET, fee_minor=fee_minor)
-        mail_covers_refund = is_shared and await self._mail_covers_refund(context, registration)
-        await self._submitter.announcer.announce(
-            context.organizer, registration, command, told=mail_covers_refund
-        )
+        if is_shared and await self._mail_covers_refund(context, registration):
+            await self._refund_mails.suppress_refund_mail(context.organizer, registration)
         if late:
             return await self._submit(context, registration, command, f"{registration.id}/late", Actor.SYSTEM)
         return await self._submit(context, registration, command, registration.id)

@@ -9,8 +9,7 @@ registrations at two different events, so no single command can change both. Ins
 4. If the seat is refused, or later cancelled in time, a third command returns the visit to the pass.
 
 The HTTP request normally runs these steps. Each step is idempotent, so a background worker can finish them
-after a crash. The worker also watches booked visits for cancellations: periodically, and at once when a fact
-(the published result of a command) concerns them.
+after a crash. A reaction has booked visits checked again after each fact that concerns them.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReturnVisit, UsePass
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventSpec, EventStatus
-from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.facts import VISIT_USED, FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
 from veltrix.domain.money.orders import transferred_registration_ids
 from veltrix.domain.orders.registration import (
@@ -45,11 +44,11 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.passes import consumes_visit, is_late_cancellation, pass_ids, pass_state, pass_terms_of
 from veltrix.jobs.due_work import DueWork, Retries
+from veltrix.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import FENCED, SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.ports.documents import Documents
-from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock, Entropy
 from veltrix.ports.vault import Vault
@@ -77,7 +76,7 @@ _RETRY_MS: Final = 2_000
 _LEASE_MS: Final = 30_000
 """How long a new visit is left to its HTTP request before the background worker takes over."""
 _POLL_MS: Final = 3 * 3_600_000
-"""How often a booked visit is checked, in case a fact about it was missed."""
+"""How often a visit is checked whose ticket was rebooked, because no fact then names the visit."""
 _RECHECK_MS: Final = 60_000
 
 
@@ -129,34 +128,8 @@ class Visit(msgspec.Struct):
 
 
 class VisitStore:
-    """The stored visits, and when each is checked next."""
-
-    def __init__(self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer) -> None:
+    def __init__(self, documents: Documents, entropy: Entropy, signer: Signer) -> None:
         self.records = RecordStore(documents, signer, entropy, "card_visit", Visit)
-        self._clock = clock
-
-    async def schedule_fallback_check(self, organizer: str, registration: Registration) -> None:
-        """Schedule a check of a registration's visit, or of all visits of a pass, in a minute.
-
-        This is a fallback, in case the fact that would trigger the check is lost.
-        """
-        try:
-            for subject_id in (registration.visit.id,) if registration.visit else pass_ids(registration):
-                await self.schedule_check(organizer, subject_id, self._clock.now_ms() + _RECHECK_MS)
-        except PortError as error:  # the periodic check finds it too
-            _log.warning("visit_not_expected", registration=registration.id, error=str(error))
-
-    async def schedule_check(self, organizer: str, about: str, due_ms: int) -> None:
-        """Make visits due by `due_ms`. `about` is the id of a visit, or of the registration or event that
-        the visits belong to."""
-        if about.startswith(VISIT_ID_PREFIX):
-            record = await self.records.get(organizer, about)
-            records = [] if record is None else [record]
-        else:
-            field = "about" if about.startswith(REGISTRATION) else "event"
-            records = await self.records.load_all(organizer, **{field: about})
-        for record in records:
-            await self.records.make_due(record, due_ms, _if_watched)
 
     async def paid_for(self, queries: Queries, organizer: str, ticket: Registration) -> bool:
         """Return whether a pass paid for a ticket that has no `visit` reference.
@@ -197,6 +170,7 @@ class PassVisits:
         store: VisitStore,
         register: RegisterHandler,
         retries: Retries,
+        reactions: ReactionStore,
     ) -> None:
         self._queries = queries
         self._vault = vault
@@ -207,10 +181,8 @@ class PassVisits:
         self._commands = system_commands
         self._store = store
         self.records = store.records
-        self._to_recheck = dict[tuple[str, str], None]()
-        """An ordered set of (organizer, id) of the visits, occurrences and passes that recent facts
-        concerned."""
-        self._work = DueWork(WorkKind.VISIT, self.records, self.advance, retries)
+        self.work = DueWork(WorkKind.VISIT, self.records, self.advance, retries)
+        self.reaction = Reaction(ReactionName.VISITS, reactions, _subjects_of, self._schedule_checks)
 
     async def use(self, request: RequestIdentity, visit_pass: Registration, choice: VisitIn) -> Record[Visit]:
         """Book an occurrence for the holder of a pass. Raises `Problem`.
@@ -349,32 +321,17 @@ class PassVisits:
         changed = await self.records.change(record, visit, due_ms=due_ms)
         return changed or await self.records.get(record.document.organizer, record.id) or record
 
-    def apply_fact(self, numbered: NumberedFact) -> None:
-        """Queue the visits that may have to be returned to their pass because of this fact."""
-        fact = numbered.fact
-        registration = fact.registration
-        if fact.kind is FactKind.EVENT_CANCELLED:
-            self._to_recheck[fact.organizer, fact.event] = None
-        elif registration is not None and registration.status not in ACTIVE:
-            if registration.visit:
-                self._to_recheck[fact.organizer, registration.visit.id] = None
-            # A pass has ended, so the tickets that it paid for may have to be cancelled.
-            elif registration.card:
-                self._to_recheck |= {(fact.organizer, pass_id): None for pass_id in pass_ids(registration)}
-            elif fact.kind is FactKind.REGISTRATION_CANCELLED and not registration.has_price():
-                self._to_recheck[fact.organizer, fact.event] = None  # see `_is_cancelled_after_transfer`
-        if self._to_recheck:
-            self._work.wake()
-
-    async def run(self) -> None:
-        """Process due visits until cancelled."""
-        await self._work.run(self._schedule_rechecks)
-
-    async def _schedule_rechecks(self) -> None:
-        while self._to_recheck:
-            organizer, about = next(iter(self._to_recheck))
-            await self._store.schedule_check(organizer, about, self._clock.now_ms())  # retried if it fails
-            del self._to_recheck[organizer, about]
+    async def _schedule_checks(self, organizer: str, subjects: tuple[str, ...]) -> None:
+        """Make visits due. Each subject is the id of a visit, or of the pass or occurrence of several."""
+        for subject in subjects:
+            if subject.startswith(VISIT_ID_PREFIX):
+                records = [await self.records.get(organizer, subject)]
+            else:
+                field = "about" if subject.startswith(REGISTRATION) else "event"
+                records = [*await self.records.load_all(organizer, **{field: subject})]
+            for record in records:
+                await self.records.make_due(record, self._clock.now_ms(), _if_watched)
+        self.work.wake()
 
     async def _deduct_and_book(self, record: Record[Visit], visit: Visit) -> int:
         """Deduct the visit and request the seat, crediting the visit back after a refusal.
@@ -412,7 +369,7 @@ class PassVisits:
         time of the next check, or 0 if no check is needed.
         """
         now_ms = self._clock.now_ms()
-        await self._queries.sync_reads()  # avoid a stale read: the next check is hours away
+        await self._queries.sync_reads()  # avoid a stale read: the next check may be weeks away
         ticket = await self._current_ticket(visit)
         occurrence = None if ticket is None else await self._load_occurrence(ticket.event)
         if ticket is None or not consumes_visit(ticket) or occurrence is None:
@@ -429,7 +386,9 @@ class PassVisits:
             if not await self._cancel_ticket(record, ticket, occurrence):
                 return now_ms
             return await self._return_visit(record, visit)
-        return 0 if now_ms >= spec.ends_ms() else min(now_ms + _POLL_MS, spec.ends_ms())
+        if now_ms >= spec.ends_ms():
+            return 0
+        return spec.ends_ms() if ticket.event == visit.date else min(now_ms + _POLL_MS, spec.ends_ms())
 
     async def _current_ticket(self, visit: Visit) -> Registration | None:
         """The registration that has the visit's ticket now, after any transfers and rebookings."""
@@ -602,6 +561,23 @@ class PassVisits:
         envelope.body.visit = PassVisit(visit_id, visit_pass.id)
         envelope.fingerprint = occurrence.hashes.request(visit_id.encode())
         return envelope
+
+
+def _subjects_of(numbered: NumberedFact) -> tuple[str, ...] | None:
+    """Return the ids of the visit, passes or occurrence whose visits a fact may end."""
+    fact = numbered.fact
+    registration = fact.registration
+    if registration is None:
+        return (fact.event,) if fact.kind in (FactKind.EVENT_CANCELLED, FactKind.EVENT_DELETED) else None
+    if registration.visit:
+        # A check-in keeps a ticket valid although its pass is cancelled.
+        may_end = registration.status not in ACTIVE or fact.kind is FactKind.SEAT_CHECK_IN_UNDONE
+        return (registration.visit.id,) if may_end else None
+    if registration.card:  # if the pass has ended, the tickets that it paid for may have to be cancelled
+        return None if fact.reason == VISIT_USED else pass_ids(registration)
+    if fact.kind is FactKind.REGISTRATION_CANCELLED and not registration.has_price():
+        return (fact.event,)  # see `_is_cancelled_after_transfer`
+    return None
 
 
 def _if_watched(record: Record[Visit]) -> Visit | None:

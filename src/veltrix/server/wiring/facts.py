@@ -1,14 +1,46 @@
-"""Registers the listeners for facts (published state changes), and for gaps in the feed of facts."""
+"""Lists the reactions to facts, and the listeners for published facts and for gaps in their feed."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import Any
+
+from veltrix.jobs.reactions import Reaction, ReactionName
+from veltrix.payments.online.reactions import PaymentReactions
 from veltrix.server.fact_follower import FactFollower
 from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.site.event.preloading import EventPreloader
 
 
-def fact_follower(base: Foundation, features: Features, preloader: EventPreloader) -> FactFollower:
+def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
+    """List the reactions. Work that must follow a fact belongs here, and not among the listeners."""
+    payments = PaymentReactions(base.stores.reactions, features.online_payments, base.stores.unaccounted)
+
+    async def resume_under_new_rules(_organizer: str, _version: int) -> None:
+        await payments.check_failures()
+        await features.bank_refunds.files.schedule_unreserved_files()
+
+    return [
+        payments.refunds,
+        payments.lost_checkouts,
+        features.passes.visits.reaction,
+        features.wallet_updates.reaction,
+        features.invitations.reviews.reaction,
+        base.billing.reconciler.reaction,
+        base.billing.cancelled_events.reaction,
+        Reaction(
+            ReactionName.NEW_RULES,
+            base.stores.reactions,
+            lambda numbered: numbered.fact.rules_version,
+            resume_under_new_rules,
+        ),
+    ]
+
+
+def fact_follower(
+    base: Foundation, features: Features, reactions: Sequence[Reaction[Any]], preloader: EventPreloader
+) -> FactFollower:
     """Build the follower with all its listeners. Caches come first, so that features see them up to date."""
     registrations = features.registrations
     return FactFollower(
@@ -17,12 +49,8 @@ def fact_follower(base: Foundation, features: Features, preloader: EventPreloade
         on_fact=(
             base.cache_updates.apply,
             base.journal.apply_fact,
-            features.online_payments.on_fact,
-            base.billing.reconciler.apply_fact,
-            features.passes.visits.apply_fact,
+            *(reaction.apply_fact for reaction in reactions),
             features.draw_worker.apply_fact,
-            features.wallet_updates.apply_fact,
-            features.invitations.reviews.apply_fact,
             features.tasks.list.apply_fact,
             registrations.changes.publish,
             features.door_lists.publish,
@@ -31,10 +59,12 @@ def fact_follower(base: Foundation, features: Features, preloader: EventPreloade
         on_loss=(
             base.cache_updates.invalidate_partition,
             base.journal.reset_partition,
+            *(reaction.reset_partition for reaction in reactions),
             lambda _partition: features.draw_worker.rescan(),
             lambda _partition: registrations.seats.refresh_all(),
             lambda _partition: features.tasks.list.note_lost_facts(),
             registrations.changes.reset_partition,
             features.door_lists.reset_partition,
         ),
+        on_head=[reaction.note_head for reaction in reactions],
     )

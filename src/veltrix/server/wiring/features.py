@@ -277,7 +277,7 @@ class SeriesParts:
             base.ports.clock,
             base.links,
             base.event_cache,
-            base.submitter,
+            base.stores.announced_refunds,
             runner,
             self.generator,
             mails.series,
@@ -312,6 +312,7 @@ class PassParts:
             base.stores.visits,
             registrations.register_without_invoice,
             base.stores.retries,
+            base.stores.reactions,
         )
         self.operations = PassOperations(
             base.ports.vault,
@@ -368,6 +369,7 @@ class BookingParts:
             base.audit_log,
             runner,
             mails.bookings,
+            base.stores.announced_refunds,
         )
         self.related = RelatedRegistrations(
             base.ports, base.signer, base.event_cache, base.booked_occurrences, passes.visits.registration_ids
@@ -717,7 +719,13 @@ def _door_access(base: Foundation, tickets: DoorTicketReader) -> DoorAccess:
 def _wallet_updates(base: Foundation) -> WalletUpdates:
     stores = base.stores
     return WalletUpdates(
-        base.ports, base.settings, base.links, base.event_cache, stores.brandings, stores.retries
+        base.ports,
+        base.settings,
+        base.links,
+        base.event_cache,
+        stores.brandings,
+        stores.retries,
+        stores.reactions,
     )
 
 

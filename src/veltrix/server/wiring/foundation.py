@@ -6,10 +6,9 @@ as the database, the command log and the clock.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 
-from veltrix.commands.announcer import Announcer
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.cache_updates import CacheUpdates
 from veltrix.commands.code_lookup import AccessCodeLookup
@@ -36,6 +35,7 @@ from veltrix.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.invoices.order_parts import OrderFinder
 from veltrix.invoices.reconciler import InvoiceReconciler
 from veltrix.jobs.due_work import Retries
+from veltrix.jobs.reactions import ReactionStore
 from veltrix.jobs.stalls import Stalls
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.journal.balance import BalanceCheck
@@ -54,8 +54,8 @@ from veltrix.payments.bank.refund_file_records import RefundFileStore
 from veltrix.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
 from veltrix.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.payments.online.accounts import AccountStore
+from veltrix.payments.online.announced_refunds import AnnouncedRefunds
 from veltrix.payments.online.records import payment_records
-from veltrix.payments.online.refund_checks import RefundChecks
 from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER, BuiltInTestProvider
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.payments.personal_records import bank_records
@@ -126,8 +126,9 @@ class Stores:
     def __init__(self, externals: Externals, base_url: str) -> None:
         ports, signer = externals.ports, externals.signer
         self.series = SeriesStore(ports, signer)
-        self.visits = VisitStore(ports.documents, ports.clock, ports.entropy, signer)
+        self.visits = VisitStore(ports.documents, ports.entropy, signer)
         self.payments = payment_records(ports.documents, signer, ports.entropy)
+        self.announced_refunds = AnnouncedRefunds(self.payments, ports.clock)
         # The simulated payment provider of test mode.
         self.practice = BuiltInTestProvider(ports.documents, ports.clock, ports.entropy, signer, base_url)
         self.payment_accounts = AccountStore(
@@ -161,6 +162,7 @@ class Stores:
         # Records the background work that keeps failing.
         self.stalls = Stalls(ports.documents, signer, ports.entropy, ports.clock)
         self.retries = Retries(self.stalls, ports.clock, ports.entropy)
+        self.reactions = ReactionStore(ports, signer)
 
 
 class Billing:
@@ -175,23 +177,25 @@ class Billing:
         submitter: CommandSubmitter,
         system_commands: SystemCommands,
         retries: Retries,
+        reactions: ReactionStore,
     ) -> None:
         self.prefixes = InvoicePrefixOperations(
             ports, signer, event_cache, submitter.gateway, system_commands
         )
         self.bills = Bills(OrderFinder(ports, signer, event_cache), submitter.gateway)
         self.reconciler = InvoiceReconciler(
-            ports, signer, submitter.gateway, system_commands, self.bills, self.prefixes, retries
+            ports, signer, submitter.gateway, system_commands, self.bills, self.prefixes, retries, reactions
         )
         self.cancelled_events = CancelledEvents(
-            ports, signer, event_cache, submitter.gateway, system_commands, self.reconciler, retries
+            ports,
+            signer,
+            event_cache,
+            submitter.gateway,
+            system_commands,
+            self.reconciler,
+            retries,
+            reactions,
         )
-
-    async def charges_changed(self, organizer: str, orders: Collection[str]) -> None:
-        await self.reconciler.charges_changed(organizer, orders)
-
-    async def event_cancelled(self, organizer: str, event: str) -> None:
-        await self.cancelled_events.event_cancelled(organizer, event)
 
 
 class Foundation:
@@ -289,7 +293,6 @@ class Foundation:
             ports.queries,
             ports.log.identity.partitions,
             FactConverter(ports.journal, rebookings),
-            self.billing,
             ports.clock,
             self.journal_balance.rows_stored,
         )
@@ -303,6 +306,7 @@ class Foundation:
             self.submitter,
             self.system_commands,
             self.stores.retries,
+            self.stores.reactions,
         )
 
     def _build_refund_accounts(self) -> RefundAccounts:
@@ -335,7 +339,6 @@ class Foundation:
             gateway,
             reserve,
             self._random_bytes,
-            Announcer(RefundChecks(self.stores.payments, ports.clock), self.stores.visits),
             MailLimit(ports, self.settings, self.signer, self.combined_mails),
             DecisionResponses(
                 ports.queries,

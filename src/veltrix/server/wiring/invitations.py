@@ -24,7 +24,8 @@ class InvitationParts:
         self, base: Foundation, jobs: JobRunner, mailer: DirectMailer, messages: MessageSender
     ) -> None:
         ports = base.ports
-        store = base.stores.invitations
+        stores = base.stores
+        store = stores.invitations
         cache = base.event_cache
         webhooks = base.record_webhooks
         self.removal = InvitationRemoval(ports.queries, ports.clock, store, base.notification, jobs)
@@ -48,10 +49,11 @@ class InvitationParts:
         selector = RecipientSelector(
             base.settings, base.signer, store, answers, notification, messages.past_attendees
         )
+        sending = sender.job_kind
         self.reviews = InvitationReviews(
-            ports, base.links, base.stores.retries, jobs, store, answers, webhooks, sender.job_kind
+            ports, base.links, stores.retries, stores.reactions, jobs, store, answers, webhooks, sending
         )
-        self.job_kinds: list[JobKind[Any, Any]] = [self.removal.job_kind, sender.job_kind]
+        self.job_kinds: list[JobKind[Any, Any]] = [self.removal.job_kind, sending]
         self.handlers: list[object] = [
             InvitationListOperations(
                 ports.clock, base.links, store, answers, self.removal, notification.deliveries
@@ -61,8 +63,8 @@ class InvitationParts:
                 ports.clock,
                 cache,
                 base.submitter.gateway,
-                base.stores.series,
-                base.stores.locks,
+                stores.series,
+                stores.locks,
                 jobs,
                 store,
                 answers,

@@ -307,7 +307,6 @@ def _series_pages(
     return [
         RebookingPages(
             base.signer,
-            base.submitter,
             base.system_commands,
             pages,
             actions,

@@ -255,8 +255,6 @@ class Pages:
         await self._submitter.mail_limit.check_change(
             envelope, access.cached_event.event, access.registration
         )
-        # Schedule the follow-up checks of refunds and pass visits before the command is submitted.
-        await self._submitter.announcer.announce(envelope.organizer, access.registration, command)
         outcome = await self._submitter.submit_form(request, envelope, access.cached_event.partition)
         # The query parameter `done` selects the confirmation message.
         confirmation = identity.route.rpartition("/")[2]

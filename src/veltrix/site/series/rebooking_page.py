@@ -14,7 +14,6 @@ from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookingLookup, is_same_person
 from veltrix.commands.event_cache import EventCache
-from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
@@ -180,7 +179,6 @@ class RebookingPages:
     def __init__(
         self,
         signer: Signer,
-        submitter: CommandSubmitter,
         system_commands: SystemCommands,
         pages: Pages,
         registrations: RegistrationOperations,
@@ -189,7 +187,6 @@ class RebookingPages:
         sections: RebookingSections,
     ) -> None:
         self._signer = signer
-        self._submitter = submitter
         self._system_commands = system_commands
         self._pages = pages
         self._registrations = registrations
@@ -207,10 +204,6 @@ class RebookingPages:
             command = ReturnMoney(registration.id)
             # The command's id derives from this name, so a double click submits the same command.
             request_name = f"{registration.id}/{registration.version}"
-            # Schedule the check that sends online refunds before the command is submitted.
-            await self._submitter.announcer.announce(
-                access.cached_event.event.organizer, registration, command
-            )
             if (
                 await self._system_commands.submit_named(
                     access.cached_event, command, "money back", request_name

@@ -1,11 +1,12 @@
 """Keeps wallet passes (tickets in Apple or Google Wallet) up to date, if the operator has enabled that.
 
 A wallet pass is recorded when an iPhone registers for its updates, or when it is sent to Google. Suppose that
-the event's venue then changes. `apply_fact` learns of the change, and a background loop marks the event's
-records as due. `_update` rebuilds each pass and compares its hash with the stored one. A changed pass is
-uploaded to Google, while iPhones get a push notification and fetch it themselves.
+the event's venue then changes. A reaction makes the event's records due. `_update` rebuilds each pass and
+compares its hash with the stored one. A changed pass is uploaded to Google, while iPhones get a push
+notification and fetch it themselves.
 
-Notices of changes (facts) can be lost, so every record is also checked daily until its event is over.
+A pass also shows the branding and the current day, whose changes are no facts. So every record is checked
+daily too.
 """
 
 from __future__ import annotations
@@ -21,7 +22,9 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.identifiers import REGISTRATION
 from veltrix.jobs.due_work import DueWork, Retries
+from veltrix.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.jobs.stalls import WorkKind
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Rejected, Unavailable
@@ -101,6 +104,7 @@ class WalletUpdates:
         event_cache: EventCache,
         brandings: BrandingStore,
         retries: Retries,
+        reactions: ReactionStore,
     ) -> None:
         self._ports = ports
         self._live_settings = live_settings
@@ -116,8 +120,9 @@ class WalletUpdates:
         self.phones = RecordStore(
             ports.documents, links.signer, ports.entropy, "wallet-phone", WalletDeviceRecord
         )
-        self._changed_events: set[str] = set()
-        self._changed_registrations: set[str] = set()
+        self.reaction = Reaction(
+            ReactionName.WALLET_PASSES, reactions, self._subject_of, self._schedule_updates
+        )
         self._work = DueWork(
             WorkKind.WALLET_PASS,
             self.passes,
@@ -249,27 +254,10 @@ class WalletUpdates:
         await self._upsert_pass(_GOOGLE_ID_PREFIX + content.serial, with_content, content)
         return links.short_link(content, now_s)
 
-    def apply_fact(self, numbered: NumberedFact) -> None:
-        """Note which event or registration has changed, and wake the update loop."""
-        if self.apple_client is None and self.google_client is None:
-            return
-        fact = numbered.fact
-        if fact.event_after is not None:
-            self._changed_events.add(fact.event)
-        elif (
-            fact.registration is not None
-            and fact.registration.version > 1  # a new registration has no wallet passes yet
-            and fact.kind not in _IRRELEVANT_FACTS
-        ):
-            self._changed_registrations.add(fact.registration.id)
-        else:
-            return
-        self._work.wake()
-
     async def run(self) -> None:
         """Update wallet passes that are due, until cancelled."""
         if self.apple_client is not None or self.google_client is not None:
-            await self._work.run(self._mark_changed_due)
+            await self._work.run()
 
     async def close(self) -> None:
         """Close the connections to Apple and Google."""
@@ -277,20 +265,23 @@ class WalletUpdates:
             if client is not None:
                 await client.close()
 
-    async def _mark_changed_due(self) -> None:
-        """Mark the passes of changed events and registrations as due.
+    def _subject_of(self, numbered: NumberedFact) -> str | None:
+        """Return the id of the event or registration whose wallet passes a fact may change."""
+        if self.apple_client is None and self.google_client is None:
+            return None
+        fact = numbered.fact
+        if fact.event_after is not None:
+            return fact.event
+        # A new registration has no wallet passes yet.
+        if fact.registration and fact.registration.version > 1 and fact.kind not in _IRRELEVANT_FACTS:
+            return fact.registration.id
+        return None
 
-        The index "about" is by registration.
-        """
-        for changed_ids, index_name in (
-            (self._changed_events, "event"),
-            (self._changed_registrations, "about"),
-        ):
-            while changed_ids:
-                changed_id = next(iter(changed_ids))
-                async for record in self.passes.scan(_NO_ORGANIZER, **{index_name: changed_id}):
-                    await self.passes.make_due(record, self._ports.clock.now_ms())
-                changed_ids.discard(changed_id)
+    async def _schedule_updates(self, _organizer: str, subject: str) -> None:
+        field = "about" if subject.startswith(REGISTRATION) else "event"
+        async for record in self.passes.scan(_NO_ORGANIZER, **{field: subject}):
+            await self.passes.make_due(record, self._ports.clock.now_ms())
+            self._work.wake()
 
     async def _update(self, record: Record[WalletPassRecord]) -> None:
         """Compare a wallet pass with its ticket; after a change, upload it to Google or notify its

@@ -60,7 +60,7 @@ EXEMPT_STORES_BY_REASON = {
         provider_row provider_statement account_check payment_account_ids
         another_date answers-deleted booking card_visit closed_month door_conflict event_settlement
         file-erasures invoice_check job-people job-report payment-answer payment_problem practice_payment
-        invitation-quota invitation-review mail_catch_up waiting_refund
+        invitation-quota invitation-review mail_catch_up waiting_refund reaction_backlog reaction_cursor
         change provider_comparison settled_payment
         refund-unsent stall statement_time task_review task_snapshots turn event-with-pins
         coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states

@@ -371,7 +371,8 @@ async def test_reads_grow_with_events_plus_rows(platform, monkeypatch):
 
     count_calls(platform.ledger, "registrations")
     count_calls(platform.ledger, "decision")
-    await platform.service.foundation.journal.catch_up()  # its observers read documents too
+    for reaction in platform.service.reactions:  # they read documents too
+        await reaction.catch_up()
     count_calls(platform.documents, "documents")
     rows = [
         f"2026-04-20,{euros}.00,,,{text}" for _, text in [*orders, (None, "gift")] for euros in range(1, 9)

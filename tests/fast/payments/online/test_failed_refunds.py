@@ -70,7 +70,7 @@ class Purchase:
     async def wait_for_worker(self):
         """Wait until the worker has checked the payment again, and has nothing left to do."""
         payments = self.platform.service.features.online_payments
-        await payments.make_due("acme", self.payment, {})
+        await payments.records.make_due(await payments.records.get("acme", self.payment), due_ms=1)
 
         async def is_idle():
             record = await payments.records.get("acme", self.payment)
@@ -181,7 +181,7 @@ async def test_failed_refund_is_not_resent_after_a_write_conflict(rules, monkeyp
         async def lose_first_failure(record, value, **fields):
             if not lost and value.refunds[0].state == "failed":
                 lost.append(value)
-                await payments.make_due("acme", ada.payment, {})
+                await payments.records.make_due(await payments.records.get("acme", ada.payment), due_ms=1)
             return await change(record, value, **fields)
 
         monkeypatch.setattr(payments.records, "change", lose_first_failure)

@@ -132,7 +132,7 @@ async def test_money_that_became_owed_during_a_crash_is_refunded():
     async with running_purchase((STAGES.index("paid"), False)) as (purchase, _, payment):
         await purchase.send(send_payment_webhook, payment)
         await purchase.crashed.wait()
-        purchase.payments.make_due = lambda *_: asyncio.sleep(0)
+        purchase.payments.records.make_due = lambda *_: asyncio.sleep(0)
         cancelled = await purchase.platform.public.post(f"/v1/registrations/{purchase.link}/cancel")
         assert cancelled.status_code == 200, cancelled.text
         await asyncio.sleep(limits.WORK_LEASE_S + 10)

@@ -158,7 +158,6 @@ async def test_queue_keeps_payments_that_are_not_due_yet(monkeypatch):
         monkeypatch.setattr(ProviderThrottle, "wait_s", 600)
         first, second = [await waiting_payment(platform, link) for link in links]
         await payments.work.run_round()
-        await payments._prepare_round()
         assert payments.wait_s(second) > payments.wait_s(first)
 
 

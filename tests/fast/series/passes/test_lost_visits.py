@@ -1,0 +1,34 @@
+"""Tests that a pass gets its visit back despite restarts and failovers."""
+
+import asyncio
+
+from tests.support.clock import wall_clock
+from tests.support.payments.shop import eventually
+from tests.support.platform import running_platform
+from tests.support.restarts import restart_after
+from tests.support.series.passes import book, buy_pass, create_pass_sale
+from tests.support.series.series import fetch_dates
+
+
+async def wait_for_visits_left(platform, link, count):
+    async def is_reached():
+        return (await platform.public.get(f"/v1/registrations/{link}/visits")).json()["left"] == count
+
+    await eventually(is_reached)
+
+
+async def pass_and_date(platform):
+    """Return the link of a pass with three visits, and the event of a date with one seat."""
+    series, sale = await create_pass_sale(platform)
+    return await buy_pass(platform, sale), (await fetch_dates(platform, series))[1]["event"]
+
+
+async def test_visit_of_a_cancelled_date_is_returned_after_a_restart():
+    async with running_platform() as platform:
+        link, event = await pass_and_date(platform)
+        assert (await book(platform, link, event)).is_success
+        wall_clock.advance(300_000)  # the check that follows each booking is over
+        await asyncio.sleep(2)
+        request = platform.organizer.post(f"/v1/events/{event}/cancel", headers={"prefer": "wait=0"})
+        await restart_after(platform, "cancel_event", request)
+        await wait_for_visits_left(platform, link, 3)
