@@ -350,6 +350,8 @@ class PassVisits:
         decision = None if occurrence is None else await self._obtain_seat_decision(record, occurrence)
         if occurrence is not None and decision is None:
             return retry_ms
+        if not await self._are_durable(deduction, decision):
+            return retry_ms
         if decision is None:
             visit.refusal = Refusal.UNKNOWN_EVENT.value
             return await self._return_visit(record, visit)
@@ -361,6 +363,15 @@ class PassVisits:
             return self._clock.now_ms() + (_RECHECK_MS if is_covered else 0)
         visit.refusal = (decision.refusal or Refusal.QUARANTINED).value
         return await self._return_visit(record, visit)
+
+    async def _are_durable(self, *decisions: Decision | None) -> bool:
+        """Whether later reads will show what these decisions did.
+
+        A failover can take back a decision that was answered. Until it is made again, a deducted visit looks
+        as if it had been returned, and a booked seat as if it had been deleted.
+        """
+        await self._queries.sync_reads()
+        return all([await self._queries.decision(decision.command) for decision in decisions if decision])
 
     async def _recheck(self, record: Record[Visit], visit: Visit) -> int:
         """Credit a booked visit back if its ticket was cancelled in time or its occurrence was cancelled.
