@@ -42,7 +42,7 @@ inhibit_rules:
   - source_matchers:
       - "alertname = \"VeltrixPostgresLost\""
     target_matchers:
-      - "alertname =~ \"VeltrixConnectsFail|VeltrixDecidingStopped|VeltrixJournalLag|VeltrixLag|VeltrixNotReady|VeltrixNoticesLate|VeltrixOldestUndecided|VeltrixPoolExhausted|VeltrixWorkStalled\""
+      - "alertname =~ \"VeltrixConnectsFail|VeltrixDecidingStopped|VeltrixJournalLag|VeltrixLag|VeltrixNotReady|VeltrixNoticesLate|VeltrixOldestUndecided|VeltrixPoolExhausted|VeltrixReactionLag|VeltrixWorkStalled\""
   - source_matchers:
       - "alertname = \"VeltrixEtcdLost\""
     target_matchers:

@@ -1002,6 +1002,15 @@ groups:
           summary: "A payment, refund, booking, draw or job is not completed."
           description: "The oldest due {{ $labels.kind }} has waited for {{ $value | humanizeDuration }}."
           runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixworkstalled"
+      - alert: "VeltrixReactionLag"
+        expr: "max by (reaction) (veltrix_reaction_lag_seconds) > 120"
+        for: "2m"
+        labels:
+          severity: "warning"
+        annotations:
+          summary: "Changes are not followed up: refunds, invoices or pass visits may be delayed."
+          description: "The reaction {{ $labels.reaction }} is {{ $value | humanizeDuration }} behind."
+          runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixreactionlag"
       - alert: "VeltrixRefundsFail"
         expr: |-
           max(veltrix_refunds_unresolved{age="hour"}) >= 3

@@ -324,6 +324,14 @@ OLDEST_DUE = gauge(
     ("kind",),
     unit="seconds",
 )
+REACTION_LAG = gauge(
+    "reaction_lag_seconds",
+    MONEY,
+    "Age of the oldest fact that a reaction, such as `refunds` or `invoices`, has not read. Up to a minute "
+    "is normal. Facts on which a reaction has failed show as the oldest due `reaction`.",
+    ("reaction",),
+    unit="seconds",
+)
 JOBS_FAILED = counter(
     "jobs_failed",
     MONEY,

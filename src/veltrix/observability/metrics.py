@@ -349,6 +349,7 @@ class Metrics(EngineMetrics):
         number = self._number
         self._monotonic_s = monotonic_s
         self._oldest_due = number(catalogue.OLDEST_DUE)
+        self._reaction_lag = number(catalogue.REACTION_LAG)
         self._jobs_failed = number(catalogue.JOBS_FAILED).child()
         self._provider_requests = number(catalogue.PROVIDER_REQUESTS)
         for labels in product(catalogue.PROVIDERS, catalogue.PROVIDER_OUTCOMES):
@@ -444,6 +445,9 @@ class Metrics(EngineMetrics):
     # -- money and jobs --------------------------------------------------------------------------
     def oldest_due(self, kind: str, seconds: float) -> None:
         self._oldest_due.child(kind).set(seconds)
+
+    def reaction_lag(self, reaction: str, seconds: float) -> None:
+        self._reaction_lag.child(reaction).set(seconds)
 
     def job_failed(self) -> None:
         self._jobs_failed.add()

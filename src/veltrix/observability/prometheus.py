@@ -76,6 +76,7 @@ INHIBITIONS: Final = (
             "VeltrixNoticesLate",
             "VeltrixOldestUndecided",
             "VeltrixPoolExhausted",
+            "VeltrixReactionLag",
             "VeltrixWorkStalled",
         ),
     ),

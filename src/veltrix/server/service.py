@@ -15,6 +15,7 @@ from typing import Any, Final
 from veltrix.commands.progress import OffsetPoller
 from veltrix.commands.settings import Settings
 from veltrix.domain import limits
+from veltrix.jobs.reaction_lag import ReactionLag
 from veltrix.jobs.reactions import Backlogs
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
@@ -96,6 +97,7 @@ class RegistrationService:
             base.ports.documents,
             base.ports.clock,
             base.stores.stalls,
+            ReactionLag(base.stores.reactions),
             base.journal,
             base.journal_balance,
             base.meters,

@@ -1,8 +1,7 @@
 """Periodically updates the gauges for background work, which request metrics do not cover.
 
-The gauges report overdue work, failed refunds, rejected webhooks, and the lag and balance of the journal (the
-record of money movements). Every process reads the same stores, so aggregate the gauges with `max`, not
-`sum`.
+The gauges report overdue work, the lag of reactions, failed refunds, rejected webhooks, and the lag and
+balance of the journal. Every process reads the same stores, so aggregate the gauges with `max`, not `sum`.
 """
 
 from __future__ import annotations
@@ -11,6 +10,7 @@ import asyncio
 from collections import Counter
 
 from veltrix.domain import limits
+from veltrix.jobs.reaction_lag import ReactionLag
 from veltrix.jobs.stalls import Stalls
 from veltrix.journal.balance import BalanceCheck
 from veltrix.journal.journal import Journal
@@ -31,6 +31,7 @@ class WorkMonitor:
         documents: Documents,
         clock: Clock,
         stalls: Stalls,
+        reaction_lag: ReactionLag,
         journal: Journal,
         balance: BalanceCheck,
         meters: Meters,
@@ -38,6 +39,7 @@ class WorkMonitor:
         self._documents = documents
         self._clock = clock
         self._stalls = stalls
+        self._reaction_lag = reaction_lag
         self._journal = journal
         self._balance = balance
         self._meters = meters
@@ -58,6 +60,8 @@ class WorkMonitor:
         self._meters.gauge("journal_lag", self._journal.lag_s)
         for kind, age_s in (await self._stalls.oldest_ages_s()).items():
             self._meters.oldest_due(kind.value, age_s)
+        for name, lag_s in (await self._reaction_lag.measure()).items():
+            self._meters.reaction_lag(name.value, lag_s)
         refunds = await unresolved_refunds(self._documents, now_ms)
         self._meters.refunds_unresolved(Counter(_age_label(now_ms - refund.created_ms) for refund in refunds))
         organizers = await organizers_with_refused_webhooks(self._documents, now_ms)

@@ -9,6 +9,7 @@ from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.budget import UNLIMITED, MailBudget
+from veltrix.jobs.reaction_lag import ReactionLag
 from veltrix.jobs.stalls import DOCUMENT_KINDS, Stalls, WorkKind
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind, provider_down, stalled_work
@@ -75,12 +76,19 @@ async def check_mail(
             )
 
 
-async def check_work(stalls: Stalls, clock: Clock) -> AsyncIterator[Diagnosis]:
-    """Report each kind of background work that is stalled, with the age of its oldest item."""
+async def check_work(stalls: Stalls, reaction_lag: ReactionLag, clock: Clock) -> AsyncIterator[Diagnosis]:
+    """Report each kind of background work that is stalled and each reaction that lags, with their ages."""
     newest_first = reversed(await stalls.of_all_organizers())
     oldest_due_s = {stall.kind.value: (clock.now_ms() - stall.since_ms) / 1000 for stall in newest_first}
     for problem in stalled_work(oldest_due_s):
         yield problem
+    for name, lag_s in (await reaction_lag.measure()).items():
+        if lag_s > limits.STALLED_AFTER_S:
+            yield Diagnosis(
+                ProblemKind.STALLED,
+                f"the reaction {name} is behind: by {lag_s:,.0f} s",
+                "search registration's log for reaction_interrupted, and repair what it names",
+            )
 
 
 class PaymentCheck:

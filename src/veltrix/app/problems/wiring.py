@@ -18,6 +18,8 @@ from veltrix.app.problems.storage import StorageChecks
 from veltrix.app.registration import RegistrationPorts
 from veltrix.app.service_settings import mail_budget_of, payment_providers_of
 from veltrix.config import Config
+from veltrix.jobs.reaction_lag import ReactionLag
+from veltrix.jobs.reactions import ReactionStore
 from veltrix.jobs.stalls import Stalls
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.metrics import Metrics
@@ -45,11 +47,14 @@ def operator_alerts(
     providers = payment_providers_of(config)
     for provider in providers.values():
         stack.push_async_callback(provider.close_connections)
+    reaction_lag = ReactionLag(ReactionStore(ports, signer))
     checks: Checks = {
         **(cluster_checks or {}),
         ProblemKind.MAIL: partial(check_mail, ports.deliveries, clock, mail_budget_of(config)),
         ProblemKind.PAYMENTS: PaymentCheck(documents, signer, entropy, clock, providers),
-        ProblemKind.STALLED: partial(check_work, Stalls(documents, signer, entropy, clock), clock),
+        ProblemKind.STALLED: partial(
+            check_work, Stalls(documents, signer, entropy, clock), reaction_lag, clock
+        ),
     }
     # Remember which problems were already announced, so that a restart does not repeat their alerts.
     alerted_problems: AnnouncedStore

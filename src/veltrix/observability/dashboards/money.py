@@ -39,6 +39,15 @@ _WORK: Final = Row(
             width=12,
         ),
         Panel(
+            "Lag of reactions",
+            "below a minute",
+            Unit.SECONDS,
+            [Query("max by (reaction) (veltrix_reaction_lag_seconds)", "{{reaction}}")],
+            "VeltrixReactionLag",
+            thresholds=_AGE_LEVELS,
+            width=12,
+        ),
+        Panel(
             "Failed jobs, last hour",
             "few; their organizers are told why",
             Unit.NUMBER,

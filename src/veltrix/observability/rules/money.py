@@ -34,6 +34,14 @@ MONEY: Final = Group(
             description="The oldest due {{ $labels.kind }} has waited for {{ $value | humanizeDuration }}.",
         ),
         Alert(
+            name="VeltrixReactionLag",
+            severity=Severity.WARNING,
+            expr=f"max by (reaction) (veltrix_reaction_lag_seconds) > {limits.STALLED_AFTER_S}",
+            hold="2m",
+            summary="Changes are not followed up: refunds, invoices or pass visits may be delayed.",
+            description="The reaction {{ $labels.reaction }} is {{ $value | humanizeDuration }} behind.",
+        ),
+        Alert(
             name="VeltrixRefundsFail",
             severity=Severity.WARNING,
             # The gauge survives a restart, and the counter includes refunds that were retried at once.

@@ -161,6 +161,7 @@ def _healthy_money() -> dict[str, str]:
         f'veltrix_refunds_unresolved{{{labels}, age="hour"}}': flat(1),
         f'veltrix_refunds_unresolved{{{labels}, age="older"}}': flat(0),
         f'veltrix_journal_checks_total{{{labels}, outcome="unbalanced"}}': flat(0),
+        f'veltrix_reaction_lag_seconds{{{labels}, reaction="refunds"}}': flat(25),
         f"veltrix_journal_lag_seconds{{{labels}}}": flat(0.5),
     }
 

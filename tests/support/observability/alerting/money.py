@@ -108,6 +108,19 @@ CASES = [
         [ExpectedAlert(CRITICAL, "1 checks of a registration failed within the hour.")],
     ),
     Case(
+        "a reaction reads nothing for five minutes",
+        "VeltrixReactionLag",
+        {f'veltrix_reaction_lag_seconds{{{FIRST_PROCESS}, reaction="refunds"}}': "0x240 15+15x100"},
+        "65m",
+        [ExpectedAlert(WARNING | {"reaction": "refunds"}, "The reaction refunds is 5m 0s behind.")],
+    ),
+    Case(
+        "a reaction lags briefly during a traffic peak",
+        "VeltrixReactionLag",
+        {f'veltrix_reaction_lag_seconds{{{FIRST_PROCESS}, reaction="refunds"}}': "0x240 15+15x11 0x100"},
+        "63m",
+    ),
+    Case(
         "no rows are stored for five minutes",
         "VeltrixJournalLag",
         {f"veltrix_journal_lag_seconds{{{FIRST_PROCESS}}}": "0x240 15+15x100"},
