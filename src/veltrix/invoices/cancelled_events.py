@@ -31,7 +31,6 @@ from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
-_POLL_S: Final = 10.0
 # The due time of a settlement that is finished.
 _NEVER: Final = 0
 
@@ -63,7 +62,7 @@ class CancelledEvents:
         self._commands = system_commands
         self._reconciler = reconciler
         self._records = RecordStore(ports.documents, signer, ports.entropy, "event_settlement", Settlement)
-        self._work = DueWork(
+        self.work = DueWork(
             WorkKind.CANCELLED_EVENT, self._records, self._settle_page, retries, concurrency=1
         )
         self.reaction = Reaction(ReactionName.CANCELLED_EVENTS, reactions, _cancelled_event, self._schedule)
@@ -73,11 +72,7 @@ class CancelledEvents:
         await self._records.add(
             self._records.new(organizer, event, Settlement(), now_ms, event=event, due_ms=now_ms)
         )
-        self._work.wake()
-
-    async def run(self) -> None:
-        """Settle accounts until cancelled."""
-        await self._work.run(poll_s=_POLL_S)
+        self.work.wake()
 
     async def _settle_page(self, record: Record[Settlement]) -> None:
         """Settle the next page of registrations.

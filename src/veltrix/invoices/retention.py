@@ -13,7 +13,6 @@ from msgspec import UNSET
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
-from veltrix.domain import limits
 from veltrix.domain.commands import AttributeKey, ErasePerson
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
@@ -81,10 +80,6 @@ class InvoiceKeyRetention:
         if registration.invoice_wish is not UNSET:
             cached_event = await self._event_cache.latest(registration.event)
             await self.destroy(cached_event, registration.invoice_wish.box.key_id)
-
-    async def run(self) -> None:
-        """Destroy expired keys until cancelled."""
-        await self.work.run(poll_s=limits.INVOICE_KEYS_POLL_S)
 
     async def _destroy_unless_needed(self, record: Record[InvoiceKeyRecord]) -> None:
         """Destroy an expired key unless a later document still needs it."""

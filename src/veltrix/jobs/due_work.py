@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 from typing import Final, Generic, NamedTuple, TypeVar
 
 from veltrix.domain import limits
+from veltrix.jobs.due_times import DueTimes
 from veltrix.jobs.stalls import Stalls, WorkKind
 from veltrix.observability.logging import get_logger
 from veltrix.ports.documents import Document
@@ -90,8 +90,9 @@ class Retries:
     to the others: it gets its original due time again, and only this process backs off.
     """
 
-    def __init__(self, stalls: Stalls, clock: Clock, entropy: Entropy) -> None:
+    def __init__(self, stalls: Stalls, due_times: DueTimes, clock: Clock, entropy: Entropy) -> None:
         self.clock = clock
+        self.due_times = due_times
         self._stalls = stalls
         self._entropy = entropy
         self._offer_ends_ms: dict[_Offer, int] = {}
@@ -169,22 +170,26 @@ class DueWork(Generic[_T]):
         self._urgent: set[tuple[str, str]] = set()
         """The running steps that `start_now` has started. They have a separate concurrency limit."""
         self._is_overlapping = False
-        self.caught_up_ms = 0
+        self._caught_up_ms = 0
+
+    @property
+    def caught_up_ms(self) -> int:
         """All records that were due by this time have been taken up, here or by another process."""
+        return max(self._caught_up_ms, self._retries.due_times.idle_ms.get(self._records.kind, 0))
 
     def wake(self) -> None:
         """Begin the next round now."""
         self._wake.set()
 
-    async def run(self, poll_s: float = 0.0) -> None:
+    async def run(self) -> None:
         """Work until cancelled."""
-        await self._repeat(self.run_round, poll_s)
+        await self._repeat(self.run_round)
 
     async def run_overlapping(self) -> None:
         """Work until cancelled, starting a new step as soon as one ends. Suits steps that mostly wait."""
         self._is_overlapping = True
         try:
-            await self._repeat(self._start_due_steps, poll_s=0.0)
+            await self._repeat(self._start_due_steps)
         finally:
             self._is_overlapping = False
             for task in self._running.values():
@@ -239,7 +244,7 @@ class DueWork(Generic[_T]):
 
         self._running[_key(record)] = asyncio.create_task(work())
 
-    async def _repeat(self, work: Callable[[], Awaitable[int]], poll_s: float) -> None:
+    async def _repeat(self, work: Callable[[], Awaitable[int]]) -> None:
         """Call `work` in a loop, pausing whenever it returns 0."""
         failures = 0
         while True:
@@ -256,9 +261,7 @@ class DueWork(Generic[_T]):
                         failures=failures,
                     )
             if not due_count:
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(poll_s or limits.JOB_POLL_S):
-                        await self._wake.wait()
+                await self._retries.due_times.sleep(self._records.kind, self._wake)
 
     async def run_round(self) -> int:
         """Work on the records that have been due longest, and return their number."""
@@ -272,7 +275,7 @@ class DueWork(Generic[_T]):
         now_ms = self._clock.now_ms()
         due = await self._retries.due(self._records, now_ms, limit) if limit else ()
         if len(due) < limit:
-            self.caught_up_ms = now_ms
+            self._caught_up_ms = now_ms
         return due
 
     async def _claim(self, record: Record[_T]) -> Record[_T] | None:

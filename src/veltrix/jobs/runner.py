@@ -387,9 +387,7 @@ class JobRunner:
                 await self._delete_expired()
             except PortError as error:
                 _log.warning("jobs_not_read", error=str(error))
-            with suppress(TimeoutError):
-                async with asyncio.timeout(limits.JOB_POLL_S):
-                    await self._wake.wait()
+            await self._retries.due_times.sleep(KIND, self._wake)
 
     async def close(self) -> None:
         """Cancel the running steps, and release their jobs to other processes."""

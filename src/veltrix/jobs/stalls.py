@@ -143,8 +143,8 @@ class Stalls:
         finished elsewhere are removed, so that they do not count when the work is next due.
         """
         now_ms = self._clock.now_ms()
-        ages_s = {}
-        for kind, store in self._failures.items():
+        ages_s = dict.fromkeys(WorkKind, 0.0)
+        for kind, store in await self._kinds_due_by(now_ms):
             stalls = await self._list_overdue(kind, now_ms, limit=1)
             for failures in await store.due(now_ms, limits.STALLS_READ_MAX):
                 if stall := await self._stall_if_still_failing(kind, failures):
@@ -162,7 +162,7 @@ class Stalls:
         """
         before_ms = self._clock.now_ms() - limits.STALLED_AFTER_S * 1000
         stalls = dict[tuple[str, str], Stall]()
-        for kind, store in self._failures.items():
+        for kind, store in await self._kinds_due_by(before_ms):
             for overdue in await self._list_overdue(kind, before_ms, limits.STALLS_READ_MAX):
                 if overdue.organizer == organizer:
                     stalls[DOCUMENT_KINDS[kind], overdue.id] = overdue
@@ -177,7 +177,7 @@ class Stalls:
         """Return the stalled work of all organizers: the oldest `STALLS_READ_MAX` items of each kind."""
         before_ms = self._clock.now_ms() - limits.STALLED_AFTER_S * 1000
         stalls = dict[tuple[str, str, str], Stall]()
-        for kind, store in self._failures.items():
+        for kind, store in await self._kinds_due_by(before_ms):
             for overdue in await self._list_overdue(kind, before_ms, limits.STALLS_READ_MAX):
                 stalls[DOCUMENT_KINDS[kind], overdue.organizer, overdue.id] = overdue
             for failures in await store.due(before_ms, limits.STALLS_READ_MAX):
@@ -191,6 +191,20 @@ class Stalls:
         stall = None if failures is None else await self._stall_if_still_failing(kind, failures)
         since_ms = work.due_ms if stall is None else stall.since_ms
         return since_ms if 0 < since_ms <= self._clock.now_ms() - limits.STALLED_AFTER_S * 1000 else None
+
+    async def _kinds_due_by(self, time_ms: int) -> list[tuple[WorkKind, RecordStore[Failures]]]:
+        """Return the kinds that have work or failures which were due by this time, with one query."""
+        names = {*DOCUMENT_KINDS.values(), *(store.kind for store in self._failures.values())}
+        due = {
+            name
+            for name, due_ms in (await self._documents.next_due(sorted(names))).items()
+            if due_ms <= time_ms
+        }
+        return [
+            (kind, store)
+            for kind, store in self._failures.items()
+            if due & {DOCUMENT_KINDS[kind], store.kind}
+        ]
 
     async def _list_overdue(self, kind: WorkKind, before_ms: int, limit: int) -> list[Stall]:
         if kind is WorkKind.REFUND:

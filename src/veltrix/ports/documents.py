@@ -87,6 +87,10 @@ class Documents(Protocol):
         """Return the due documents of a kind across all organizers, longest overdue first."""
         ...
 
+    async def next_due(self, kinds: Sequence[str]) -> dict[str, int]:
+        """Return the earliest due time, past or future, of each of these kinds that has one."""
+        ...
+
     async def remove(self, organizer: str, kind: str, document: str) -> bool:
         """Delete a document; False if there is none."""
         ...

@@ -53,7 +53,7 @@ class RecordStore(Generic[T]):
     ) -> None:
         self._documents = documents
         self._entropy = entropy
-        self._kind = kind
+        self.kind = kind
         self._type = type_
         # Derive the key from the deployment's secret. `person` is BLAKE2's domain separator.
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-records").digest()
@@ -62,7 +62,7 @@ class RecordStore(Generic[T]):
         self, organizer: str, record_id: str, value: T, created_ms: int, **fields: str | int
     ) -> Record[T]:
         """Return a record that is not stored yet. `fields` are further fields of its `Document`."""
-        document = Document(organizer, self._kind, record_id, content=b"", created_ms=created_ms)
+        document = Document(organizer, self.kind, record_id, content=b"", created_ms=created_ms)
         return self._encrypt(Record(value, replace(document, **fields)))  # type: ignore[arg-type] # by name
 
     async def add(self, *records: Record[T]) -> list[bool]:
@@ -144,7 +144,7 @@ class RecordStore(Generic[T]):
             record = await self.get(record.document.organizer, record.id)
 
     async def get(self, organizer: str, record_id: str) -> Record[T] | None:
-        document = await self._documents.document(organizer, self._kind, record_id)
+        document = await self._documents.document(organizer, self.kind, record_id)
         return None if document is None else self._decrypt(document)
 
     async def page(
@@ -160,7 +160,7 @@ class RecordStore(Generic[T]):
 
         `before` is the `position` of the previous page's last record.
         """
-        selection = Selection(organizer, self._kind, event, about, before)
+        selection = Selection(organizer, self.kind, event, about, before)
         return [self._decrypt(document) for document in await self._documents.documents(selection, limit)]
 
     def pages(
@@ -185,16 +185,16 @@ class RecordStore(Generic[T]):
         records: list[Record[T]] = []
         for start in range(0, len(about), limits.PAGE_MAX_ROWS):
             page = about[start : start + limits.PAGE_MAX_ROWS]
-            records += map(self._decrypt, await self._documents.latest(organizer, self._kind, page))
+            records += map(self._decrypt, await self._documents.latest(organizer, self.kind, page))
         return records
 
     async def due(self, now_ms: int, limit: int) -> Sequence[Record[T]]:
         """Return the due records of all organizers, the longest overdue first."""
-        return [self._decrypt(document) for document in await self._documents.due(self._kind, now_ms, limit)]
+        return [self._decrypt(document) for document in await self._documents.due(self.kind, now_ms, limit)]
 
     async def remove(self, organizer: str, record_id: str) -> bool:
         """Delete a record; False if there is none."""
-        return await self._documents.remove(organizer, self._kind, record_id)
+        return await self._documents.remove(organizer, self.kind, record_id)
 
     def _encrypt(self, record: Record[T]) -> Record[T]:
         plaintext = record.value if isinstance(record.value, bytes) else msgspec.json.encode(record.value)
@@ -202,13 +202,13 @@ class RecordStore(Generic[T]):
         document = record.document
         # Organizer, kind and id are authenticated too, so content copied to another row cannot be decrypted.
         content = encrypt_secret(
-            plaintext, self._key, nonce, document.organizer, f"{self._kind}\0{document.id}"
+            plaintext, self._key, nonce, document.organizer, f"{self.kind}\0{document.id}"
         )
         return Record(record.value, replace(document, content=content))
 
     def _decrypt(self, document: Document) -> Record[T]:
         plaintext = decrypt_secret(
-            document.content, self._key, document.organizer, f"{self._kind}\0{document.id}"
+            document.content, self._key, document.organizer, f"{self.kind}\0{document.id}"
         )
         value = plaintext if self._type is bytes else msgspec.json.decode(plaintext, type=self._type)
         return Record(value, document)  # type: ignore[arg-type] # bytes are of the type that was asked for

@@ -160,10 +160,6 @@ class OccurrenceGenerator:
         self.job_kind = JobKind(KIND, GenerationParams, GenerationProgress, self.step)
         self.work = DueWork(WorkKind.SERIES, store.records, self.reconcile, retries, leased=False)
 
-    async def run(self) -> None:
-        """Poll for due series until cancelled."""
-        await self.work.run(poll_s=limits.SERIES_POLL_S)
-
     async def reconcile(self, record: Record[Series], *, prune: bool = False) -> None:
         """Bring a series up to date: queue its pending webhooks, and plan its occurrences.
 

@@ -341,7 +341,7 @@ async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
             for record in await platform.documents.due("event_settlement", FAR_FUTURE_MS, limit=1):
                 if record.due_ms > platform.clock.now_ms() + 60_000:
                     await platform.documents.change(replace(record, due_ms=1))
-                    platform.service.foundation.billing.cancelled_events._work.wake()
+                    platform.service.foundation.billing.cancelled_events.work.wake()
             account = (await platform.ledger.registration(without_invoice)).account
             return bool(account) and not account.charges
 

@@ -47,7 +47,7 @@ async def test_failing_record_is_retried_with_backoff_without_blocking_others():
         )
         await platform.service.stop()
         await platform.stop_processing()
-        worker = asyncio.create_task(work.run())
+        worker = asyncio.gather(work.run(), platform.service.foundation.stores.due_times.run())
         await asyncio.sleep(1)
         assert done == ["good"]
         await asyncio.sleep(3600)

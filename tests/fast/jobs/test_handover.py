@@ -12,6 +12,7 @@ from tests.support.outages import in_simulated_time
 from veltrix.adapters.memory.documents import MemoryDocuments
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.jobs.due_times import DueTimes
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import Stalls, WorkKind
 from veltrix.ports.errors import Unavailable
@@ -47,8 +48,9 @@ class Workers:
         """Start a process, and return its view of the stalled work."""
         clock = SkewedClock(ahead_s)
         stalls = Stalls(self._documents, SIGNER, self._entropy, clock)
-        work = DueWork(kind, self.records, step, Retries(stalls, clock, self._entropy))
-        self._tasks.append(asyncio.create_task(work.run()))
+        due_times = DueTimes(self._documents, clock)
+        work = DueWork(kind, self.records, step, Retries(stalls, due_times, clock, self._entropy))
+        self._tasks += [asyncio.create_task(work.run()), asyncio.create_task(due_times.run())]
         return stalls
 
     async def finish(self, record):

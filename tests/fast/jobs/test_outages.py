@@ -439,5 +439,5 @@ async def test_series_is_completed_after_a_crash_before_its_job_starts():
 
         jobs.start = die
         assert (await platform.organizer.post("/v1/series", json=body)).status_code == 503
-        await asyncio.sleep(limits.WORK_LEASE_S + limits.SERIES_POLL_S + 5)
+        await asyncio.sleep(limits.WORK_LEASE_S + 5)
         assert len((await platform.organizer.get("/v1/events")).json()["items"]) == 3

@@ -14,6 +14,7 @@ from veltrix.adapters.memory.documents import MemoryDocuments
 from veltrix.adapters.system import SystemEntropy
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.jobs.due_times import DueTimes
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import OVERDUE, Stalls, WorkKind
 from veltrix.ports.documents import Document
@@ -112,6 +113,7 @@ async def test_overdue_work_keeps_its_age_when_it_first_fails(store):
     records = RecordStore(store.documents, Signer(b"s" * 32), SystemEntropy(), "online_payment", int)
     await records.add(records.new("acme", "pay_1", value=0, created_ms=store.time_ms, due_ms=store.time_ms))
     store.time_ms += 5 * 3_600_000
-    await DueWork(WorkKind.PAYMENT, records, fail, Retries(store.stalls, store, SystemEntropy())).run_round()
+    retries = Retries(store.stalls, DueTimes(store.documents, store), store, SystemEntropy())
+    await DueWork(WorkKind.PAYMENT, records, fail, retries).run_round()
     (stall,) = await store.stalls.of_organizer("acme")
     assert (store.time_ms - stall.since_ms, stall.problem) == (5 * 3_600_000, "unavailable")

@@ -35,7 +35,7 @@ Follow-up work is briefly only in a process's memory. If it is stored later than
 `has_new_activity` notices it.
 """
 BUSY_POLL_MAX_S = 1.0
-DEADLINE_S = limits.SERIES_RECHECK_MS / 1000 + 2 * limits.SERIES_POLL_S
+DEADLINE_S = limits.SERIES_RECHECK_MS / 1000 + 2 * limits.WORK_SLEEP_MAX_S
 """The longest recovery time, which a series needs if its process dies just before starting its first job."""
 RETRY_STATUSES = (202, 429, 503)
 SHORT_MAIL_LEASE = {"VELTRIX_NOTIFICATION_LEASE": "5 s", "VELTRIX_SMTP_TIMEOUT": "4 s"}

@@ -78,6 +78,16 @@ class MemoryDocuments:
             :limit
         ]
 
+    async def next_due(self, kinds: Sequence[str]) -> dict[str, int]:
+        self._check_open()
+        wanted, earliest_ms = set(kinds), dict[str, int]()
+        for document in self._documents.values():
+            if document.due_ms and document.kind in wanted:
+                earliest_ms[document.kind] = min(
+                    document.due_ms, earliest_ms.get(document.kind, document.due_ms)
+                )
+        return earliest_ms
+
     async def remove(self, organizer: str, kind: str, document: str) -> bool:
         self._check_open()
         return self._documents.pop((organizer, kind, document), None) is not None

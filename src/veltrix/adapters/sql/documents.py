@@ -29,6 +29,10 @@ SELECT {_COLUMNS} FROM wanted JOIN registration.documents ON organizer = $1 AND 
 )
 """
 """The query for the newest document of each subject. It skips older documents, which can be numerous."""
+_NEXT_DUE: Final = """
+WITH wanted (name) AS (VALUES {wanted})
+SELECT name, (SELECT min(due_ms) FROM registration.documents WHERE kind = name AND due_ms > 0) FROM wanted
+"""
 _EXPIRED: Final = """
 (organizer, kind, id) IN (
     SELECT organizer, kind, id FROM registration.documents WHERE expires_ms > 0 AND expires_ms <= $1 LIMIT $2
@@ -91,6 +95,12 @@ class SqlDocuments:
     async def due(self, kind: str, now_ms: int, limit: int) -> list[Document]:
         where = "kind = $1 AND due_ms > 0 AND due_ms <= $2 ORDER BY due_ms, organizer, id LIMIT $3"
         return await self._read(f"{_SELECT} WHERE {where}", kind, now_ms, limit)
+
+    async def next_due(self, kinds: Sequence[str]) -> dict[str, int]:
+        if not kinds:
+            return {}
+        rows = await self._tables.read(_NEXT_DUE.format(wanted=row_placeholders(len(kinds), 1)), *kinds)
+        return {kind: due_ms for kind, due_ms in rows if due_ms}
 
     async def remove(self, organizer: str, kind: str, document: str) -> bool:
         return await self._delete("organizer = $1 AND kind = $2 AND id = $3", organizer, kind, document) == 1

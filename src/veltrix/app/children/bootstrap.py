@@ -54,7 +54,7 @@ class SharedDocuments(RemotePort):
     def __init__(self, link: Link, file: DocumentsFile, directory: Path) -> None:
         super().__init__(link, "documents")
         local = SqliteDocuments(file, directory)
-        self.document, self.due = local.document, local.due
+        self.document, self.due, self.next_due = local.document, local.due, local.next_due
         self.documents, self.latest = local.documents, local.latest
 
 

@@ -59,7 +59,7 @@ class Engines:
 T = TypeVar("T")
 _READ_METHODS: Final = frozenset(
     {"look", "refunds", "check"}  # the payment provider
-    | {"document", "documents", "latest", "due", "cursors", "states", "rows", "registrations_of"}
+    | {"document", "documents", "latest", "due", "next_due", "cursors", "states", "rows", "registrations_of"}
     | {"keys", "existing"}  # the vault
     | {"now_ms", "position", "jobs", "of_registration", "held", "counts"}  # the notices
     | {"search", "targets", "bounced", "backlog", "progress", "mail_usage"}

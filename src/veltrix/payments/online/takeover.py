@@ -97,9 +97,6 @@ class PaymentTakeover:
         self.counts = Counter[str]()
         self.work = DueWork(WorkKind.COMPARISON, store.comparisons, self.compare_page, retries)
 
-    async def run(self) -> None:
-        await self.work.run(poll_s=limits.TAKEOVER_POLL_S)
-
     async def request(self) -> None:
         """Schedule a full comparison of every organizer's accounts."""
         now_ms = self._clock.now_ms()

@@ -48,9 +48,6 @@ class UnaccountedWork:
         self._store = store
         self.work = DueWork(WorkKind.UNACCOUNTED_PAYMENT, store.current, self.advance, retries)
 
-    async def run(self) -> None:
-        await self.work.run(poll_s=limits.TAKEOVER_POLL_S)
-
     async def advance(self, record: Record[Unaccounted]) -> Record[Unaccounted]:
         """Run the payment's next step and return the updated record.
 

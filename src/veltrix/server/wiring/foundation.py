@@ -34,6 +34,7 @@ from veltrix.invoices.cancelled_events import CancelledEvents
 from veltrix.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.invoices.order_parts import OrderFinder
 from veltrix.invoices.reconciler import InvoiceReconciler
+from veltrix.jobs.due_times import DueTimes
 from veltrix.jobs.due_work import Retries
 from veltrix.jobs.reactions import ReactionStore
 from veltrix.jobs.stalls import Stalls
@@ -161,7 +162,8 @@ class Stores:
         self.locks = Locks(ports.documents, signer, ports.entropy, ports.clock)
         # Records the background work that keeps failing.
         self.stalls = Stalls(ports.documents, signer, ports.entropy, ports.clock)
-        self.retries = Retries(self.stalls, ports.clock, ports.entropy)
+        self.due_times = DueTimes(ports.documents, ports.clock)
+        self.retries = Retries(self.stalls, self.due_times, ports.clock, ports.entropy)
         self.reactions = ReactionStore(ports, signer)
 
 

@@ -90,6 +90,13 @@ async def test_due_documents_of_all_organizers_are_listed_earliest_first(filled_
     assert await filled_store.due("note", now_ms=30, limit=9) == [SECOND_NOTE]
 
 
+async def test_next_due_time_is_the_earliest_of_each_kind_that_has_one(filled_store):
+    assert await filled_store.next_due(["note", "job", "draft"]) == {"note": 25, "job": 5}
+    assert await filled_store.next_due(["note"]) == {"note": 25}
+    assert await filled_store.change(replace(JOB, due_ms=0))
+    assert await filled_store.next_due(["job"]) == await filled_store.next_due([]) == {}
+
+
 async def test_documents_are_deleted_by_id_subject_or_expiry(filled_store):
     assert [await filled_store.remove("acme", "job", "n1") for _ in range(2)] == [True, False]
     assert await filled_store.forget("acme", about="") == 0

@@ -1,0 +1,52 @@
+"""Wakes a process's sleeping workers when their records are due, with one query for all of them."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+
+from veltrix.domain import limits
+from veltrix.ports.documents import Documents
+from veltrix.ports.errors import PortError
+from veltrix.ports.system import Clock
+
+
+class DueTimes:
+    """Polls for the next due times, because other processes store work too, and a wake-up can be lost."""
+
+    def __init__(self, documents: Documents, clock: Clock) -> None:
+        self._documents = documents
+        self._clock = clock
+        self._sleepers: dict[asyncio.Event, str] = {}
+        self.idle_ms: dict[str, int] = {}
+        """When each kind was last seen to have no due record."""
+
+    async def sleep(self, kind: str, wake: asyncio.Event) -> None:
+        """Wait until a record of this kind is due or `wake` is set, but at most `WORK_SLEEP_MAX_S`."""
+        self._sleepers[wake] = kind
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(limits.WORK_SLEEP_MAX_S):
+                    await wake.wait()
+        finally:
+            del self._sleepers[wake]
+
+    async def run(self) -> None:
+        """Wake workers until cancelled."""
+        while True:
+            await asyncio.sleep(limits.JOB_POLL_S)
+            await self._wake_due_workers()
+
+    async def _wake_due_workers(self) -> None:
+        now_ms = self._clock.now_ms()
+        sleepers = dict(self._sleepers)
+        kinds = sorted({*sleepers.values()})
+        try:
+            due_ms = await self._documents.next_due(kinds)
+        except PortError:  # each worker tries for itself, and logs its failure
+            due_ms = dict.fromkeys(kinds, now_ms)
+        for wake, kind in sleepers.items():
+            if kind in due_ms and due_ms[kind] <= now_ms:
+                wake.set()
+            else:
+                self.idle_ms[kind] = now_ms
