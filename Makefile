@@ -169,8 +169,8 @@ simulate: $(DEV) ## run the simulator with new seeds (MINUTES=10, JOBS=2); failu
 mutants: $(DEV) ## plant every known bug, one at a time, and check that its own law finds it (JOBS=2)
 	@$(BIN)/python -m tests.support.simulator.mutants --jobs $(or $(JOBS),2)
 
-stories: $(DEV) ## play random stories about money and check their laws (COUNT=200, JOBS=2; SEED=17: only that one)
-	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.money_stories --jobs $(or $(JOBS),2) $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED))
+stories: $(DEV) ## play random stories about money and check their laws (COUNT=200, JOBS=2; SEED=17: only that one; FAULT=restarts)
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.money_stories --jobs $(or $(JOBS),2) $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(FAULT),--fault $(FAULT))
 
 released: engines ## write tests/released/NAME: what this version offers and stores (NAME=0.7.0)
 	@$(BIN)/python -m tests.support.released.write $(or $(NAME),$(error NAME is missing: make released NAME=0.7.0))

@@ -7,10 +7,11 @@ detects it. This module runs a few seeds; `make stories` runs many.
 """
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
-from tests.support.money_stories.in_process import run_in_process
+from tests.support.money_stories.in_process import Fault, run_in_process
 from tests.support.money_stories.laws import Law
 from tests.support.money_stories.mutants import MUTANTS, MoneyMutant, planted
 from tests.support.money_stories.shrinking import shrink
@@ -30,6 +31,8 @@ ADMISSION_SEEDS = (48, 50, 72, 78, 105)
 """Stories with approvals, draws and waitlists."""
 CHANGED_AFTER_PREVIEW_SEED = 103
 """A regression case: an order changes between the preview of a bulk refund and its start."""
+FAULTS_SEED = 1003
+"""A story whose work depends on reactions."""
 
 
 class FaultyTransport:
@@ -53,6 +56,13 @@ async def drop_bank_statements(request, method, path, headers, body):
 async def fail_cancellations(request, method, path, headers, body):
     response = await request(method, path, headers, body)
     return replace(response, status=500, content=b"") if path.endswith("/cancel") else response
+
+
+@pytest.mark.parametrize("fault", Fault)
+def test_laws_hold_without_the_feed_and_with_restarts(fault, full):
+    for seed in range(FIRST_VENUE_SEED, FIRST_VENUE_SEED + 40) if full else [FAULTS_SEED]:
+        story = run_in_process(seed, partial(play, seed=seed), fault)
+        assert not story.violations, str(story)
 
 
 @pytest.mark.alike(every=4)

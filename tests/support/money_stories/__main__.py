@@ -9,8 +9,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 
-from tests.support.money_stories.in_process import run_in_process
+from tests.support.money_stories.in_process import Fault, run_in_process
 from tests.support.money_stories.laws import Law
 from tests.support.money_stories.shrinking import shrink
 from tests.support.money_stories.steps import Step
@@ -21,22 +22,22 @@ ViolationKind = tuple[Law, str]
 """A broken law and its symptom. Failed stories are grouped by this pair."""
 
 
-def play_seed(seed: int, steps: Sequence[Step] | None = None) -> Story:
+def play_seed(seed: int, steps: Sequence[Step] | None = None, fault: Fault | None = None) -> Story:
     try:
-        return run_in_process(seed, lambda transport: play(transport, seed, steps))
+        return run_in_process(seed, lambda transport: play(transport, seed, steps), fault)
     except Exception as error:
         error.add_note(f"in the story of seed {seed}")
         raise
 
 
-def timed_play(seed: int) -> tuple[Story, float]:
+def timed_play(seed: int, fault: Fault | None) -> tuple[Story, float]:
     started_s = time.process_time()
-    return play_seed(seed), time.process_time() - started_s
+    return play_seed(seed, fault=fault), time.process_time() - started_s
 
 
-def shrunk(story: Story, kind: ViolationKind) -> Story:
+def shrunk(story: Story, kind: ViolationKind, fault: Fault | None) -> Story:
     """Minimize a story while it still has this kind of violation."""
-    return shrink(story, kind, lambda steps: play_seed(story.seed, steps))
+    return shrink(story, kind, lambda steps: play_seed(story.seed, steps, fault))
 
 
 def action_table(stories: Sequence[Story]) -> Iterable[str]:
@@ -67,6 +68,7 @@ def main() -> int:
     parser.add_argument("--seed", type=int, help="the first seed; without --count, the only one")
     parser.add_argument("--count", type=int, help="how many stories (default: 200)")
     parser.add_argument("--jobs", type=int, default=1, help="how many processes")
+    parser.add_argument("--fault", type=Fault, choices=list(Fault), help="what goes wrong throughout")
     parser.add_argument("--no-shrink", action="store_true", help="print the examples as they were played")
     options = parser.parse_args()
     # By default, skip the lower seeds, whose stories use fewer product features.
@@ -78,7 +80,9 @@ def main() -> int:
             if min(options.jobs, count) > 1
             else map
         )
-        stories, seconds = zip(*run_all(timed_play, range(first, first + count)), strict=True)
+        stories, seconds = zip(
+            *run_all(partial(timed_play, fault=options.fault), range(first, first + count)), strict=True
+        )
         failures = defaultdict[ViolationKind, list[Story]](list)
         for story in sorted(stories, key=lambda story: len(story.steps)):
             for kind in dict.fromkeys(violation.kind for violation in story.violations):
@@ -91,7 +95,7 @@ def main() -> int:
         sys.stdout.flush()
         examples = [shortest for shortest, *_ in failures.values()]
         if not options.no_shrink:
-            examples = run_all(shrunk, examples, failures)
+            examples = run_all(partial(shrunk, fault=options.fault), examples, failures)
         sys.stdout.writelines(f"\n{text}\n" for text in dict.fromkeys(map(str, examples)))
     return 1 if failures else 0
 

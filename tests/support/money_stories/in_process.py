@@ -6,7 +6,10 @@ Time is virtual, so waiting costs nothing and a seed always gives the same story
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from enum import StrEnum
 from random import Random
 from typing import TypeVar
 
@@ -16,14 +19,17 @@ from tests.support.clock import wall_clock
 from tests.support.money_stories.transport import Response, Transport
 from tests.support.notification.harness import NoPoster
 from tests.support.platform import Platform, fast_settings
-from veltrix.adapters.memory import MemoryLog, MemoryMailbox
+from veltrix.adapters.memory import MemoryFeed, MemoryLog, MemoryMailbox
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.domain import limits
+from veltrix.encoding.wire import decode_command
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.notification.config import NotificationConfig
 from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import NotificationStores
+from veltrix.ports.log import Appended, Record
+from veltrix.server.service import RegistrationService
 
 START = datetime(2031, 3, 4, 10, tzinfo=UTC)
 """Stories start on 4 March and continue on 3 April, which exposes a swapped day and month."""
@@ -35,12 +41,23 @@ POLL_ROUND_S = 1.3 * limits.JOB_POLL_S
 QUIET_S = limits.INVOICE_DEBOUNCE_S + 1
 """The longest intentional delay of background work, except for daily checks."""
 SETTLE_ROUNDS_MAX = 30
+RESTARTS_ROUNDS_MAX = 300
+"""With restarts, each command of a worker can take a round."""
 STORY_MAX_S = 10 * 365 * 86_400
 
 PROVIDERS = ((StripeDouble, Stripe), (MollieDouble, Mollie))
 """The provider alternates every two seeds, because stories with odd and even seeds end differently."""
 
 T = TypeVar("T")
+
+
+class Fault(StrEnum):
+    """What goes wrong throughout a story. No law may break."""
+
+    NO_FEED = "no-feed"
+    """No published fact reaches the registration service."""
+    RESTARTS = "restarts"
+    """The registration service restarts after each new command, whether a request or a worker sent it."""
 
 
 class VirtualClock:
@@ -74,8 +91,11 @@ class InProcessTransport:
     organizer = "acme"
     can_skip_time = True
 
-    def __init__(self, loop: SimulatedLoop, seed: int) -> None:
+    def __init__(self, loop: SimulatedLoop, seed: int, fault: Fault | None = None) -> None:
         self._loop = loop
+        self._fault = fault
+        self._command_ids = set()
+        self._has_new_command = asyncio.Event()
         self._clock = clock = VirtualClock(loop)
         self.api_key = ""
         double, adapter = PROVIDERS[seed // 2 % len(PROVIDERS)]
@@ -90,6 +110,13 @@ class InProcessTransport:
             log=MemoryLog(PARTITIONS, clock=clock),
             payment_providers={double.name: provider},
         )
+        if fault is Fault.NO_FEED:
+            ports = replace(platform.externals.ports, feed=MemoryFeed())
+            platform.service = RegistrationService(
+                replace(platform.externals, ports=ports), platform.service.settings
+            )
+        elif fault is Fault.RESTARTS:
+            self._watch_commands(platform.log)
         self._mailbox = MemoryMailbox()
         self._mails_read = 0
         self._notification = NotificationService(
@@ -105,6 +132,32 @@ class InProcessTransport:
             entropy=platform.entropy,
             settings=NotificationConfig(BASE_URL, "Acme <acme@example.org>", platform.signer, PARTITIONS),
         )
+
+    def _watch_commands(self, log: MemoryLog) -> None:
+        append = log.append
+
+        async def watched_append(partition: int, record: Record) -> Appended:
+            appended = await append(partition, record)
+            if (command_id := decode_command(record.value).id) not in self._command_ids:
+                self._command_ids.add(command_id)
+                self._has_new_command.set()
+            return appended
+
+        log.append = watched_append
+
+    async def _restart_after_new_command(self) -> None:
+        if self._has_new_command.is_set():
+            await self._platform.service.stop()
+            self._has_new_command.clear()
+            await self._platform.start_registration()
+
+    async def _let_workers_run(self) -> None:
+        if self._fault is Fault.NO_FEED:  # until the polls of the ledger have revealed the facts
+            self.skip(timedelta(seconds=limits.REACTION_CURSOR_S))
+        with suppress(TimeoutError):
+            async with asyncio.timeout(POLL_ROUND_S):
+                await self._has_new_command.wait()
+        await self._restart_after_new_command()
 
     async def start(self) -> None:
         await self._platform.start_processing()
@@ -138,6 +191,7 @@ class InProcessTransport:
         incoming, outgoing = asyncio.Queue(), asyncio.Queue()
         incoming.put_nowait({"type": "http.request", "body": body})
         await self._platform.service.app(scope, incoming.get, outgoing.put)
+        await self._restart_after_new_command()
         start, *parts = (outgoing.get_nowait() for _ in range(outgoing.qsize()))
         return Response(start["status"], b"".join(part.get("body", b"") for part in parts))
 
@@ -147,14 +201,14 @@ class InProcessTransport:
         It is idle once `QUIET_S` passes without a command, a mail or a write to the provider. Mollie rejects
         an identical refund for an hour, so that hour is skipped after such a rejection.
         """
-        await asyncio.sleep(POLL_ROUND_S)
-        for _ in range(SETTLE_ROUNDS_MAX):
+        await self._let_workers_run()
+        for _ in range(RESTARTS_ROUNDS_MAX if self._fault is Fault.RESTARTS else SETTLE_ROUNDS_MAX):
             before = await self._activity()
             self.skip(timedelta(seconds=QUIET_S))
             if self._duplicate_refunds < self.provider.duplicate_refunds:
                 self._duplicate_refunds = self.provider.duplicate_refunds
                 self.skip(timedelta(minutes=62))
-            await asyncio.sleep(POLL_ROUND_S)
+            await self._let_workers_run()
             if await self._activity() == before:
                 return
         self._loop.defects.append("the platform does not become idle")
@@ -186,12 +240,12 @@ class InProcessTransport:
         return log_ends, len(self._mailbox.tries), provider_changes
 
 
-def run_in_process(seed: int, play: Callable[[Transport], Awaitable[T]]) -> T:
+def run_in_process(seed: int, play: Callable[[Transport], Awaitable[T]], fault: Fault | None = None) -> T:
     """Run `play` against a new platform."""
     loop = SimulatedLoop(Random(seed))
 
     async def main() -> T:
-        transport = InProcessTransport(loop, seed)
+        transport = InProcessTransport(loop, seed, fault)
         await transport.start()
         try:
             return await play(transport)

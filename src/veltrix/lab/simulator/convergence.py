@@ -71,6 +71,8 @@ async def _other_work(cluster: Cluster) -> str:
         for number, stored in ledger._tables.partitions.items():
             if not await cluster.shop.has_journal_of(number, stored.facts):
                 return "missing journal rows"
+            if not await cluster.shop.has_reacted_to(number, len(stored.facts)):
+                return "facts without their reactions"
         if await cluster.shop.has_due_jobs(cluster.clock.now_ms(), ledger):
             return "due jobs"
         if not await cluster.shop.is_settled(cluster.clock.now_ms(), cluster.registrations):

@@ -21,6 +21,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import order_awaiting_invoice
 from veltrix.invoices.bills import orders_of
+from veltrix.jobs.reactions import ReactionName
 from veltrix.jobs.runner import Job
 from veltrix.journal.conversion import concerns_journal
 from veltrix.lab.invariants.online import PaymentAtProvider
@@ -75,7 +76,7 @@ WEBHOOK_COUNTS: Final = (0, 1, 1, 2)
 SETTLED_HORIZON_MS: Final = 900_000
 """Payments are settled when nothing is to be done for them within this time."""
 _DUE_PAYMENTS_MAX: Final = 100
-_WORK_KINDS: Final = ("booking", "card_visit", "event_settlement")
+_WORK_KINDS: Final = ("booking", "card_visit", "event_settlement", "reaction_backlog")
 """The kinds of records that workers pick up when they are due, apart from jobs, payments and invoices."""
 
 
@@ -89,6 +90,9 @@ class Shop:
         self.provider = SimulatedProvider()
         self.stored_documents = MemoryDocuments()
         self._jobs = RecordStore(self.stored_documents, cluster.signer, cluster.chance, "job", Job)
+        self._cursors = RecordStore(
+            self.stored_documents, cluster.signer, cluster.chance, "reaction_cursor", Cursor
+        )
         loop, network = cluster.loop, cluster.network
         servers = self.servers = {
             name: Server(name, loop.start_process(name)) for name in ("documents", "provider")
@@ -104,6 +108,11 @@ class Shop:
         """Return whether the journal has caught up with the given facts (recorded changes) of a partition."""
         last_seq = next((fact.seq for fact in reversed(facts) if concerns_journal(fact.fact)), 0)
         return (await self.stored_journal.cursors()).get(partition, Cursor()).seq >= last_seq
+
+    async def has_reacted_to(self, partition: int, last_seq: int) -> bool:
+        """Return whether all reactions have read a partition's facts."""
+        cursors = [await self._cursors.get("", f"{name}/{partition}") for name in ReactionName]
+        return all((cursor.value.seq if cursor else 0) >= last_seq for cursor in cursors)
 
     async def has_due_jobs(self, now_ms: int, ledger: Queries) -> bool:
         """Return whether a job is due soon. All commands in the log must be decided.
