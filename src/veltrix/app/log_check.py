@@ -36,6 +36,9 @@ class Heads(Protocol):
     async def head(self, partition: int) -> PartitionHead | None:
         """Return the ledger's position in a partition, or None if it has none yet."""
 
+    async def heads(self) -> list[PartitionHead]:
+        """Return the ledger's position in each partition that has one."""
+
 
 class LogState(Protocol):
     """The state of the log's servers."""
@@ -70,9 +73,14 @@ class LogCheck:
     async def check(self) -> None:
         """Check every partition. The state of a partition that cannot be read now stays the same."""
         log_failure = await self._log_gone()
+        try:
+            heads = {} if log_failure else {head.partition: head for head in await self.queries.heads()}
+        except PortError as error:
+            _log.debug("not_compared", error=str(error))
+            return
         for partition in range(self.log.identity.partitions):
             try:
-                reason = log_failure or await self._halt_reason(partition)
+                reason = log_failure or await self._halt_reason(partition, heads.get(partition))
             except PortError as error:
                 _log.debug("not_compared", partition=partition, error=str(error))
                 continue
@@ -106,9 +114,8 @@ class LogCheck:
             self.outage_reason = outage_reason
         return ""
 
-    async def _halt_reason(self, partition: int) -> str:
+    async def _halt_reason(self, partition: int, head: PartitionHead | None) -> str:
         """Return the reason why the partition must not be used, or ""."""
-        head = await self.queries.head(partition)
         if head is None:
             return ""
         if head.topic_id.startswith(MOVING_TOPIC_PREFIX):

@@ -244,24 +244,13 @@ _log = get_logger("registration")
 _POLL_INTERVAL_S: Final = 1.0
 _IDLE_POLL_S: Final = 5.0
 _BACKOFF_MAX_S: Final = 5.0
-_PARTITIONS_PER_POLL_MAX: Final = 64
-
-
-class _PollState:
-    """What the last poll of a partition saw."""
-
-    __slots__ = ("next_offset", "polled_s")
-
-    def __init__(self, now_s: float) -> None:
-        self.next_offset = -1
-        self.polled_s = now_s
 
 
 class OffsetPoller:
     """Reads each partition's processing position (its head) from the database, and passes it to `on_head`.
 
-    The processing service also reports its position in messages, but these can be lost. A partition is polled
-    every second while a request waits and nothing advances, and every 5 s otherwise.
+    The processing service also reports its position in messages, but these can be lost. The heads are polled
+    every second while a request waits and a partition does not advance, and every 5 s otherwise.
     """
 
     def __init__(
@@ -277,41 +266,31 @@ class OffsetPoller:
         self._progress = progress
         self._has_waiters = waiting
         self._on_head = on_head
-        self._poll_states: list[_PollState] = []
+        self._seen_offsets = [-1] * len(progress)
 
     async def run(self) -> None:
         """Poll until cancelled, with backoff while the ledger is unavailable."""
-        now_s = self._clock.monotonic_s()
-        self._poll_states = [_PollState(now_s) for _ in self._progress]
+        polled_s = self._clock.monotonic_s()
         failure_log = _log.backoff("heads_not_read", 2 * _POLL_INTERVAL_S, _BACKOFF_MAX_S)
         pause_s = _POLL_INTERVAL_S
         while True:
             await asyncio.sleep(pause_s)
             try:
-                for partition in self._due(self._clock.monotonic_s()):
-                    await self._poll(partition)
+                if self._is_any_awaited() or self._clock.monotonic_s() - polled_s >= _IDLE_POLL_S:
+                    polled_s = self._clock.monotonic_s()
+                    for head in await self._queries.heads():
+                        if head.partition < len(self._progress):  # others were added since the start
+                            self._on_head(head)
                 failure_log.record_success()
                 pause_s = _POLL_INTERVAL_S
             except PortError as error:
                 pause_s = failure_log.record_failure(error)
 
-    def _due(self, now_s: float) -> list[int]:
-        """Return up to 64 partitions that are due for a poll, least recently polled first."""
-        due: list[tuple[float, int]] = []
+    def _is_any_awaited(self) -> bool:
+        """Whether a partition that somebody may be waiting for has not advanced since the last call."""
+        seen_offsets, self._seen_offsets = self._seen_offsets, [each.next_offset for each in self._progress]
         waiting = self._has_waiters()
-        for partition, (poll_state, progress) in enumerate(
-            zip(self._poll_states, self._progress, strict=True)
-        ):
-            is_stalled = progress.next_offset == poll_state.next_offset
-            poll_state.next_offset = progress.next_offset
-            if (
-                is_stalled and (progress.undecided > 0 or waiting)
-            ) or now_s - poll_state.polled_s >= _IDLE_POLL_S:
-                due.append((poll_state.polled_s, partition))
-        return [partition for _, partition in sorted(due)[:_PARTITIONS_PER_POLL_MAX]]
-
-    async def _poll(self, partition: int) -> None:
-        self._poll_states[partition].polled_s = self._clock.monotonic_s()
-        head = await self._queries.head(partition)
-        if head is not None:
-            self._on_head(head)
+        return any(
+            progress.next_offset == offset and (progress.undecided > 0 or waiting)
+            for progress, offset in zip(self._progress, seen_offsets, strict=True)
+        )

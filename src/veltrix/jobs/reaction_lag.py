@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from veltrix.jobs.reactions import ReactionName, ReactionStore
 from veltrix.ports.journal import Cursor
+from veltrix.ports.ledger import PartitionHead
 
 
 class ReactionLag:
@@ -19,16 +20,16 @@ class ReactionLag:
         """
         cursors = await self._store.cursors()
         lags_s = dict.fromkeys(ReactionName, 0.0)
-        for partition in range(self._ports.log.identity.partitions):
-            seqs = {name: cursors.get((name, partition), Cursor()).seq for name in ReactionName}
-            waits_s = {seq: await self._wait_after_s(partition, seq) for seq in sorted({*seqs.values()})}
+        for head in await self._ports.queries.heads():
+            seqs = {name: cursors.get((name, head.partition), Cursor()).seq for name in ReactionName}
+            waits_s = {seq: await self._wait_after_s(head, seq) for seq in sorted({*seqs.values()})}
             lags_s = {name: max(lag_s, waits_s[seqs[name]]) for name, lag_s in lags_s.items()}
         return lags_s
 
-    async def _wait_after_s(self, partition: int, seq: int) -> float:
+    async def _wait_after_s(self, head: PartitionHead, seq: int) -> float:
         queries, clock = self._ports.queries, self._ports.clock
-        for fact in await queries.facts(partition, seq, 1):
-            committed_ms, _ = await queries.times(partition, fact.offset, fact.seq)
+        for fact in await queries.facts(head.partition, seq, 1) if seq < head.next_seq - 1 else ():
+            committed_ms, _ = await queries.times(head.partition, fact.offset, fact.seq)
             wait_s = (clock.now_ms() - (committed_ms or fact.log_time_ms)) / 1000
             return min(wait_s, clock.monotonic_s() - self._started_s)
         return 0.0

@@ -550,7 +550,7 @@ class Planner:
             await asyncio.sleep(limits.PLAN_LINGER_S)
         self._wake.clear()
         if self.clock.monotonic_s() - self._swept_s >= limits.FACTS_POLL_S:
-            self.sweep()
+            await self._sweep_unplanned()
 
     def _has_room(self) -> bool:
         """Return whether the buffers have room for more facts, so that planning can be postponed."""
@@ -560,6 +560,17 @@ class Planner:
         """Mark every partition to be read from the ledger."""
         self._to_read_from_ledger.update(range(self.partitions))
         self._swept_s = self.clock.monotonic_s()
+
+    async def _sweep_unplanned(self) -> None:
+        """Like `sweep`, but leave out the partitions that are planned to their end."""
+        self._swept_s = self.clock.monotonic_s()
+        stored = await self.notices.positions()
+        for head in await self.queries.heads():
+            partition, position = head.partition, stored.get(head.partition, 0)
+            if position == head.relayed_seq and partition in self._planned_elsewhere:
+                self._planned_elsewhere[partition] = position
+            elif not position == head.relayed_seq == self.positions.get(partition):
+                self._to_read_from_ledger.add(partition)
 
     async def _back_off(self, delay_s: float) -> None:
         if not self._stopping:

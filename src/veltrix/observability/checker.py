@@ -113,6 +113,8 @@ class Checker:
     _paused_until_s: float = 0.0
     """The monotonic time until which seat counts are not checked."""
     _heads: dict[int, PartitionHead] = field(default_factory=dict)
+    _unplanned: dict[int, int] = field(default_factory=dict)
+    _partition_in_turn: int = 0
     _logged: set[tuple[str, str]] = field(default_factory=set)
 
     async def run(self, coordinator: Coordinator) -> None:
@@ -144,13 +146,15 @@ class Checker:
             await asyncio.sleep(self.interval_s)
 
     async def round(self) -> None:
-        """Run one round of checks."""
+        """Check the partitions that have changed or have unplanned facts, and one other in rotation."""
         recent_events: set[str] = set()
-        unplanned: dict[int, int] = {}
+        unplanned = self._unplanned
         limit = max(1, limits.CHECK_NOTICES // self.partitions)
-        for partition in range(self.partitions):
-            head = await self.queries.head(partition)
-            if head is None:
+        self._partition_in_turn = (self._partition_in_turn + 1) % self.partitions
+        for head in await self.queries.heads():
+            partition = head.partition
+            is_quiet = head == self._heads.get(partition) and unplanned.get(partition) == 0
+            if is_quiet and partition != self._partition_in_turn:
                 continue
             self._check_progress(head)
             await self._check_gaps(partition)
@@ -161,7 +165,7 @@ class Checker:
             facts = await self.queries.facts(partition, after, limit)
             recent_events.update(numbered.fact.event for numbered in facts)
             await self._check_notices([numbered for numbered in facts if numbered.seq <= planned])
-        self.metrics.unplanned(unplanned)
+        self.metrics.unplanned(dict(unplanned))
         await self._check_balances(sorted(recent_events)[-limits.CHECK_EVENTS :])
 
     def _check_progress(self, head: PartitionHead) -> None:

@@ -252,6 +252,10 @@ class Ledger(Protocol):
         """Return the state of the partition; None if it never had an owner."""
         ...
 
+    async def heads(self) -> list[PartitionHead]:
+        """Return the state of every partition that has had an owner, by partition."""
+        ...
+
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         """Return committed facts with a greater sequence number, in order."""
         ...
@@ -282,6 +286,10 @@ class Ledger(Protocol):
         reminders of events that have not begun. With `outlasting` also holds with a later deadline whose
         event has ended, each before its event.
         """
+        ...
+
+    async def due_partitions(self, before_ms: int) -> list[int]:
+        """Return at least those partitions for which `due` has anything, in order."""
         ...
 
     async def now_ms(self) -> int:

@@ -193,6 +193,10 @@ class Queries(Protocol):
         """Return the state of a partition."""
         ...
 
+    async def heads(self) -> list[PartitionHead]:
+        """Return the state of every partition that has had an owner, by partition."""
+        ...
+
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         """Return committed facts with a greater sequence number, in order."""
         ...

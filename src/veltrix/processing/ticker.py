@@ -158,12 +158,16 @@ class Ticker:
         now_ms = self.clock.now_ms()
         self._time_correction.detect_clock_jump()
         newest_rules = min(self.rules_version, await self.coordinator.rules_known())
+        with self._outage.watching():
+            due_partitions = await self.ledger.due_partitions(now_ms)
+            heads = await self._time_correction.heads_to_check()
         for partition in range(self.log.identity.partitions):
             try:
                 with self._outage.watching():
                     await self._request_rules_upgrade(partition, newest_rules, now_ms)
-                    appended += await self._time_correction.check(partition)
-                    due_items = await self._find_due(partition, now_ms)
+                    if partition in heads:
+                        appended += await self._time_correction.check(heads[partition])
+                    due_items = await self._find_due(partition, now_ms) if partition in due_partitions else []
                 if due_items:
                     with self._outage.watching():
                         appended += await self._append(partition, due_items, now_ms)

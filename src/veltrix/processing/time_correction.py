@@ -105,15 +105,23 @@ class TimeCorrection:
             "let NTP (chrony) keep all clocks right; what expired or ended too early stays so",
         )
 
-    async def check(self, partition: int) -> int:
+    async def heads_to_check(self) -> dict[int, PartitionHead]:
+        """Return the heads by partition if it is time to `check` them, and otherwise none."""
+        states = [self._partitions.get(partition) for partition in range(self.log.identity.partitions)]
+        now_s = self.clock.monotonic_s()
+        if all(state and now_s < state.next_check_s for state in states):
+            return {}
+        return {head.partition: head for head in await self.ledger.heads()}
+
+    async def check(self, head: PartitionHead) -> int:
         """Correct a partition's log time and holds if they are wrong; returns how many commands that took."""
+        partition = head.partition
         state = self._partitions.setdefault(partition, _CorrectionState())
         now_s = self.clock.monotonic_s()
         if now_s < state.next_check_s:
             return 0
         state.next_check_s = now_s + limits.CLOCK_CHECK_S
-        head = await self.ledger.head(partition)
-        if head is None or head.rules_version < Since.TIME_CORRECTION:
+        if head.rules_version < Since.TIME_CORRECTION:
             return 0
         if head.next_offset <= state.correction_offset:  # wait for that decision
             state.next_check_s = now_s

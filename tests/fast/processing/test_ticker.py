@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -317,9 +318,18 @@ async def test_failing_partition_does_not_block_the_others(monkeypatch: pytest.M
         return []
 
     monkeypatch.setattr(harness.ledger, "due", due)
+    monkeypatch.setattr(harness.ledger, "due_partitions", AsyncMock(return_value=[0, 1, 2]))
     with pytest.raises(Unavailable, match="no leader"):
         await harness.ticker().tick()
     assert queried == [0, 1, 2]
+
+
+async def test_only_partitions_with_due_work_are_queried(monkeypatch: pytest.MonkeyPatch):
+    harness = ProcessingHarness(partitions=3)
+    monkeypatch.setattr(harness.ledger, "due", due := AsyncMock(return_value=[]))
+    monkeypatch.setattr(harness.ledger, "due_partitions", AsyncMock(return_value=[1]))
+    await harness.ticker().tick()
+    assert [call.args[0] for call in due.call_args_list] == [1]
 
 
 async def test_round_duration_covers_all_partitions(monkeypatch: pytest.MonkeyPatch):
@@ -330,6 +340,7 @@ async def test_round_duration_covers_all_partitions(monkeypatch: pytest.MonkeyPa
         return []
 
     monkeypatch.setattr(harness.ledger, "due", due)
+    monkeypatch.setattr(harness.ledger, "due_partitions", AsyncMock(return_value=[0, 1]))
     await harness.ticker().tick()
     assert harness.metrics.calls_to("tick_seconds") == [(pytest.approx(0.5),)]
 
@@ -353,12 +364,12 @@ async def test_second_ticker_takes_over_when_the_first_stops():
 async def test_ticker_cut_off_from_the_ledger_releases_its_grant(monkeypatch: pytest.MonkeyPatch):
     harness = ProcessingHarness()
 
-    async def failing_due(*_: object, **__: object) -> list[DueItem]:
+    async def failing_due(*_: object, **__: object) -> list[int]:
         harness.clock.ms += 5_000
         raise Unavailable("no primary")
 
-    original = harness.ledger.due
-    monkeypatch.setattr(harness.ledger, "due", failing_due)
+    original = harness.ledger.due_partitions
+    monkeypatch.setattr(harness.ledger, "due_partitions", failing_due)
     cut_off, other = harness.ticker(), harness.ticker()
     cut_off.interval_s = other.interval_s = 0.0
     tasks = [asyncio.create_task(cut_off.run())]
@@ -366,7 +377,7 @@ async def test_ticker_cut_off_from_the_ledger_releases_its_grant(monkeypatch: py
     first = harness.cluster.owners["ticker"]
     tasks.append(asyncio.create_task(other.run()))
     await first.lost.wait()
-    monkeypatch.setattr(harness.ledger, "due", original)
+    monkeypatch.setattr(harness.ledger, "due_partitions", original)
     await harness.metrics.until(lambda: (0,) in harness.metrics.calls_to("ticked"))
     assert harness.cluster.owners["ticker"].term > first.term
     for task in tasks:

@@ -93,7 +93,7 @@ async def test_republished_facts_keep_the_cache_fresh_but_a_gap_invalidates_it()
 
 async def test_waiting_requests_share_ledger_polls_when_replies_are_lost():
     """Without replies or facts, 30 requests must learn their results from a few polls of the ledger's
-    `head`.
+    `heads`.
     """
     settings = Settings(wait_default_s=10.0)
     async with running_platform(settings, wrap_ledger=SwitchableLedger) as platform:
@@ -106,7 +106,7 @@ async def test_waiting_requests_share_ledger_polls_when_replies_are_lost():
         waiting = [asyncio.create_task(platform.register(event, order_body(f"P{n}"))) for n in range(30)]
         responses = await asyncio.gather(*waiting)
         assert {response.status_code for response in responses} <= {201, 409}
-        assert 1 <= ledger.calls.count("head") <= 5
+        assert 1 <= ledger.calls.count("heads") <= 5
 
 
 class StaleLedger:

@@ -154,3 +154,10 @@ def in_batches(log: Iterable[tuple[Envelope, int]], sizes: Iterable[int]) -> lis
         batches.append(records[:size])
         records = records[size:]
     return batches
+
+
+async def due_work(ledger, partition: int, before_ms: int, limit: int, **filters: bool):
+    """Return a partition's due work, and check that `due_partitions` names the partition if there is any."""
+    items = await ledger.due(partition, before_ms, limit, **filters)
+    assert not items or partition in await ledger.due_partitions(before_ms)
+    return items

@@ -147,6 +147,10 @@ class MemoryLedger(MemoryQueries):
         stored.publication_times += [publication for publication in times if publication[0] > previous_seq]
         stored.head = replace(stored.head, relayed_seq=max(previous_seq, seq))
 
+    async def due_partitions(self, before_ms: int) -> list[int]:
+        partitions = [head.partition for head in await self.heads()]
+        return [number for number in partitions if await self.due(number, before_ms, 1, outlasting=True)]
+
     async def due(
         self,
         partition: int,

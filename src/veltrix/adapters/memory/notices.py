@@ -52,6 +52,10 @@ class MemoryNotices(MemoryDeliveries):
         self._check_open()
         return self._positions.get(partition, 0)
 
+    async def positions(self) -> dict[int, int]:
+        self._check_open()
+        return dict(self._positions)
+
     async def record(
         self, partition: int, after_seq: int, upto_seq: int, planned: PlannedNotices
     ) -> list[str]:

@@ -171,6 +171,10 @@ class MemoryQueries:
         stored = self._tables.partitions.get(partition)
         return None if stored is None else stored.head
 
+    async def heads(self) -> list[PartitionHead]:
+        self._check_open()
+        return [stored.head for _, stored in sorted(self._tables.partitions.items())]
+
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         self._check_open()
         stored = self._tables.partitions.get(partition)

@@ -99,6 +99,18 @@ item is a reminder. The parameters are:
 - $5: whether to include reminders.
 - $6: whether to include holds that outlast their event.
 """
+_DUE_PARTITIONS: Final = """
+SELECT partition FROM ledger.partitions p WHERE $1 > least(
+    (SELECT min(hold_deadline_ms) FROM ledger.registrations
+        WHERE partition = p.partition AND status = 'held'),
+    (SELECT min(hold_deadline_ms) FROM ledger.registrations
+        WHERE partition = p.partition AND status = 'confirmed' AND hold_deadline_ms IS NOT NULL),
+    (SELECT min(ends_ms) FROM ledger.events WHERE partition = p.partition AND status IN ('open', 'closed')),
+    (SELECT min(remind_ms) FROM ledger.events
+        WHERE partition = p.partition AND remind_ms IS NOT NULL AND starts_ms > $1)
+) ORDER BY partition
+"""
+"""The query for the partitions with any time of `_DUE` before $1. Each `min` reads the start of an index."""
 _CLOCK: Final = "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
 _HOLDS_AFTER: Final = "UNION ALL".join(
     f"""
@@ -204,6 +216,9 @@ class PostgresLedger(PostgresQueries):
         self._check_open()
         values = (partition, term.epoch, term.revision, seq, *columns(times, count=2))
         await self._postgres.write(lambda connection: connection.fetchval(_MARK_PUBLISHED, *values))
+
+    async def due_partitions(self, before_ms: int) -> list[int]:
+        return [partition for (partition,) in await self._rows(_DUE_PARTITIONS, before_ms)]
 
     async def due(
         self,

@@ -94,6 +94,11 @@ class PostgresNotices(PostgresDeliveries):
         rows = await self._read(_POSITION, partition)
         return rows[0][0] if rows else 0
 
+    async def positions(self) -> dict[int, int]:
+        return {
+            row[0]: row[1] for row in await self._read("SELECT partition, seq FROM notification.positions")
+        }
+
     async def record(
         self, partition: int, after_seq: int, upto_seq: int, planned: PlannedNotices
     ) -> list[str]:

@@ -56,6 +56,7 @@ JOIN ledger.partitions p ON p.partition = e.partition
 """
 """The query for an event and its counts. It is one statement, so that all counts are from one snapshot."""
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM ledger.partitions WHERE partition = $1"
+_HEADS: Final = f"SELECT {HEAD_COLUMNS} FROM ledger.partitions ORDER BY partition"
 _NEXT_OFFSET: Final = "SELECT next_offset FROM ledger.partitions WHERE partition = $1"
 # Up to $4 of an organizer's facts, from number $3 on. Only decisions have a column for the organizer. A
 # decision with `first_seq` 7 and `facts` 3 has produced the facts 7, 8 and 9.
@@ -285,8 +286,7 @@ class PostgresQueries:
         return head_of(rows[0]) if rows else None
 
     async def heads(self) -> list[PartitionHead]:
-        """Return the state of every partition that has had an owner."""
-        return [head_of(row) for row in await self._rows(f"SELECT {HEAD_COLUMNS} FROM ledger.partitions")]
+        return [head_of(row) for row in await self._rows(_HEADS)]
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         return [decode_fact(data) for (data,) in await self._rows(_FACTS, partition, after_seq, limit)]

@@ -269,6 +269,10 @@ class SqliteLedger(SqliteQueries):
             if connection.execute(_MARK_RELAYED, values).rowcount != 1:
                 raise Fenced(f"partition {partition} is not owned under term {tuple(term)}")
 
+    async def due_partitions(self, before_ms: int) -> list[int]:
+        """Return all partitions, because asking each of them needs no round trip."""
+        return [head.partition for head in await self.heads()]
+
     async def due(
         self,
         partition: int,

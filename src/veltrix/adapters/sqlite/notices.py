@@ -121,6 +121,10 @@ class SqliteNotices(SqliteDeliveries):
             row = connection.execute("SELECT seq FROM positions WHERE partition = ?", (partition,)).fetchone()
         return 0 if row is None else row[0]
 
+    async def positions(self) -> dict[int, int]:
+        with self._snapshots.read() as connection:
+            return dict(connection.execute("SELECT partition, seq FROM positions"))
+
     async def record(
         self, partition: int, after_seq: int, upto_seq: int, planned: PlannedNotices
     ) -> list[str]:

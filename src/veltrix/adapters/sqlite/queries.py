@@ -319,6 +319,12 @@ class SqliteQueries:
             row = connection.execute(_HEAD, (partition,)).fetchone()
         return None if row is None else head_of(row)
 
+    async def heads(self) -> list[PartitionHead]:
+        with self._snapshots.read() as connection:
+            return [
+                *map(head_of, connection.execute(f"SELECT {HEAD_COLUMNS} FROM partitions ORDER BY partition"))
+            ]
+
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         after, last = row_id_of(partition, max(0, after_seq)), row_id_of(partition, NUMBER_MASK)
         with self._snapshots.read() as connection:

@@ -61,7 +61,7 @@ _READ_METHODS: Final = frozenset(
     {"look", "refunds", "check"}  # the payment provider
     | {"document", "documents", "latest", "due", "next_due", "cursors", "states", "rows", "registrations_of"}
     | {"keys", "existing"}  # the vault
-    | {"now_ms", "position", "jobs", "of_registration", "held", "counts"}  # the notices
+    | {"now_ms", "position", "positions", "jobs", "of_registration", "held", "counts"}  # the notices
     | {"search", "targets", "bounced", "backlog", "progress", "mail_usage"}
     | {"revision", "endpoints", "secrets", "suppressed", "templates", "actions", "direct_mails"}
 )
@@ -184,6 +184,10 @@ class SimLedger:
         """Return a partition's position."""
         return await self._read(lambda ledger: ledger.head(partition))
 
+    async def heads(self) -> list[PartitionHead]:
+        """Return the positions of all partitions."""
+        return await self._read(lambda ledger: ledger.heads())
+
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         """Return committed facts."""
         return await self._read(lambda ledger: ledger.facts(partition, after_seq, limit))
@@ -207,6 +211,10 @@ class SimLedger:
         return await self._read_primary(
             lambda: self._ledger.due(partition, before_ms, limit, reminders=reminders, outlasting=outlasting)
         )
+
+    async def due_partitions(self, before_ms: int) -> list[int]:
+        """Return the partitions that may have due work."""
+        return await self._read_primary(lambda: self._ledger.due_partitions(before_ms))
 
     async def now_ms(self) -> int:
         """Return the server's time."""

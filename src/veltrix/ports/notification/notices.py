@@ -285,6 +285,10 @@ class Notices(Protocol):
         """Return the sequence number of the last fact that was planned; 0 at the start."""
         ...
 
+    async def positions(self) -> dict[int, int]:
+        """Return the `position` of each partition that has one."""
+        ...
+
     async def record(
         self, partition: int, after_seq: int, upto_seq: int, planned: PlannedNotices
     ) -> list[str]:

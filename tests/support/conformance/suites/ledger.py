@@ -25,6 +25,7 @@ from tests.support.conformance.batches import (
     TERM,
     PartitionOwner,
     build_changes,
+    due_work,
     ledger_rows,
     new_partition_owner,
 )
@@ -131,6 +132,7 @@ async def test_commit_advances_the_head_and_stores_facts_and_decisions(
     changes = await owner.decide(owner.envelope(CreateEvent(event_spec(), "key_hash")), b"garbage")
     head = await ledger.adapter.head(0)
     assert head is not None
+    assert await ledger.adapter.heads() == [head]
     assert (head.next_offset, head.next_seq, head.last_hash) == (2, 2, changes.last_hash)
     assert (head.log_time_ms, head.term) == (changes.log_time_ms, TERM)
     assert await ledger.adapter.facts(0, after_seq=0, limit=10) == changes.facts
@@ -776,14 +778,14 @@ async def test_hold_is_due_only_after_its_full_duration_since_commit(
     assert held.hold_deadline_ms == deadline
     due = DueItem("org_1", event, held.id, hold_number=1, due_ms=deadline)
     clock.ms = owner.now_ms + 60_001
-    assert await ledger.adapter.due(0, clock.ms, limit=10) == []
+    assert await due_work(ledger.adapter, 0, clock.ms, limit=10) == []
     await owner.decide(
         owner.envelope(ChangeAnswers(held.id, held.person, dummy_payload("cmd_a"), form_version=1), event)
     )
     clock.ms = owner.now_ms + 90_000
-    assert await ledger.adapter.due(0, clock.ms, limit=10) == [due]
-    assert await ledger.adapter.due(0, deadline, limit=10) == []
-    assert await ledger.adapter.due(1, clock.ms, limit=10) == []
+    assert await due_work(ledger.adapter, 0, clock.ms, limit=10) == [due]
+    assert await due_work(ledger.adapter, 0, deadline, limit=10) == []
+    assert await due_work(ledger.adapter, 1, clock.ms, limit=10) == []
 
 
 async def test_holds_after_finds_holds_created_while_log_time_was_ahead(
@@ -824,13 +826,13 @@ async def test_hold_extension_counts_from_its_own_commit(
         owner.envelope(ExtendHold(held.id, ttl_s=100), event), owner.envelope(Cancel(cancelled.id), event)
     )
     clock.ms += 99_999
-    assert await ledger.adapter.due(0, FAR_FUTURE_MS - 1, limit=10) == [
+    assert await due_work(ledger.adapter, 0, FAR_FUTURE_MS - 1, limit=10) == [
         DueItem("org_1", event, "", hold_number=0, due_ms=event_spec().ends_ms())
     ]
     clock.ms += 1
-    due = await ledger.adapter.due(0, FAR_FUTURE_MS - 1, limit=10)
+    due = await due_work(ledger.adapter, 0, FAR_FUTURE_MS - 1, limit=10)
     assert [(timer.registration, timer.hold_number) for timer in due] == [(held.id, 2), ("", 0)]
-    assert await ledger.adapter.due(0, FAR_FUTURE_MS, limit=1) == due[:1]
+    assert await due_work(ledger.adapter, 0, FAR_FUTURE_MS, limit=1) == due[:1]
 
 
 async def test_open_and_closed_events_are_due_after_their_end(ledger: AdapterUnderTest[LedgerAdapter]):
@@ -840,8 +842,8 @@ async def test_open_and_closed_events_are_due_after_their_end(ledger: AdapterUnd
     await owner.decide(owner.envelope(CloseEvent(), closed))
     await owner.decide(owner.envelope(CreateEvent(event_spec(slug="c"), "key_hash")))
     ends_ms = event_spec().ends_ms()
-    assert await ledger.adapter.due(0, ends_ms, limit=10) == []
-    assert await ledger.adapter.due(0, ends_ms + 1, limit=10) == [
+    assert await due_work(ledger.adapter, 0, ends_ms, limit=10) == []
+    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=10) == [
         DueItem("org_1", event, "", hold_number=0, due_ms=ends_ms) for event in sorted((opened, closed))
     ]
 
@@ -864,14 +866,14 @@ async def test_holds_that_outlast_their_event_are_due_just_before_it(
     await owner.decide(owner.envelope(ChangeEvent(earlier_spec, view.event.version), ended))
     await owner.decide(owner.envelope(ConfirmHold(confirmed.id), ended))
     clock.ms, ends_ms = earlier_spec.ends_ms() + 1, earlier_spec.ends_ms()
-    assert await ledger.adapter.due(0, ends_ms, limit=10, outlasting=True) == []
+    assert await due_work(ledger.adapter, 0, ends_ms, limit=10, outlasting=True) == []
     expected = [
         DueItem("org_1", ended, held.id, hold_number=1, due_ms=ends_ms - 1),
         DueItem("org_1", ended, "", hold_number=0, due_ms=ends_ms),
     ]
-    assert await ledger.adapter.due(0, ends_ms + 1, limit=10, outlasting=True) == expected
-    assert await ledger.adapter.due(0, ends_ms + 1, limit=1, outlasting=True) == expected[:1]
-    assert await ledger.adapter.due(0, ends_ms + 1, limit=10) == expected[1:]
+    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=10, outlasting=True) == expected
+    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=1, outlasting=True) == expected[:1]
+    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=10) == expected[1:]
 
 
 async def test_unsent_reminder_is_due_until_event_starts_and_follows_rescheduling(
@@ -889,26 +891,26 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     first_reminder_ms = starts_ms - 48 * 3_600_000
     second_reminder_ms = starts_ms - 3_600_000
     due = [DueItem("org_1", event, "", hold_number=0, due_ms=first_reminder_ms, remind=True)]
-    assert await ledger.adapter.due(0, first_reminder_ms, limit=10) == []
-    assert await ledger.adapter.due(0, first_reminder_ms + 1, limit=10) == due
-    assert await ledger.adapter.due(0, starts_ms - 1, limit=10) == due
-    assert await ledger.adapter.due(0, starts_ms - 1, limit=10, reminders=False) == []
-    assert await ledger.adapter.due(0, starts_ms, limit=10) == []
-    assert await ledger.adapter.due(1, first_reminder_ms + 1, limit=10) == []
+    assert await due_work(ledger.adapter, 0, first_reminder_ms, limit=10) == []
+    assert await due_work(ledger.adapter, 0, first_reminder_ms + 1, limit=10) == due
+    assert await due_work(ledger.adapter, 0, starts_ms - 1, limit=10) == due
+    assert await due_work(ledger.adapter, 0, starts_ms - 1, limit=10, reminders=False) == []
+    assert await due_work(ledger.adapter, 0, starts_ms, limit=10) == []
+    assert await due_work(ledger.adapter, 1, first_reminder_ms + 1, limit=10) == []
     owner.now_ms = first_reminder_ms + 5
     changes = await owner.decide(owner.envelope(Remind(), event))
     assert [numbered.fact.kind for numbered in changes.facts] == [FactKind.EVENT_REMINDED]
     view = await ledger.adapter.event(event)
     assert view is not None and view.event.reminded_ms == first_reminder_ms + 5
-    assert await ledger.adapter.due(0, second_reminder_ms, limit=10) == []
-    assert await ledger.adapter.due(0, second_reminder_ms + 1, limit=10) == [
+    assert await due_work(ledger.adapter, 0, second_reminder_ms, limit=10) == []
+    assert await due_work(ledger.adapter, 0, second_reminder_ms + 1, limit=10) == [
         DueItem("org_1", event, "", hold_number=0, due_ms=second_reminder_ms, remind=True)
     ]
     later = event_spec(slug="a", starts_local="2027-05-01T12:00", reminders=(1,))
     await owner.decide(owner.envelope(ChangeEvent(later, view.event.version), event))
-    assert await ledger.adapter.due(0, second_reminder_ms + 1, limit=10) == []
+    assert await due_work(ledger.adapter, 0, second_reminder_ms + 1, limit=10) == []
     moved_reminder_ms = second_reminder_ms + 2 * 3_600_000
-    assert await ledger.adapter.due(0, moved_reminder_ms + 1, limit=10) == [
+    assert await due_work(ledger.adapter, 0, moved_reminder_ms + 1, limit=10) == [
         DueItem("org_1", event, "", hold_number=0, due_ms=moved_reminder_ms, remind=True)
     ]
     state = (await ledger.adapter.load(0, RequiredKeys(events={event}))).events[event]

@@ -50,6 +50,7 @@ async def test_notices_and_position_are_recorded_together_per_partition(notices:
     assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.PENDING: 2}
     await notices.adapter.record(1, after_seq=0, upto_seq=2, planned=PlannedNotices())
     assert await notices.adapter.position(1) == 2
+    assert await notices.adapter.positions() == {0: 5, 1: 2}
 
 
 async def test_planner_with_a_stale_position_is_fenced(notices: AdapterUnderTest[Notices]):

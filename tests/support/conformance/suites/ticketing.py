@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from tests.support.conformance.adapters import AdapterUnderTest, LedgerAdapter
-from tests.support.conformance.batches import ledger_rows
+from tests.support.conformance.batches import due_work, ledger_rows
 from tests.support.conformance.ticketing_examples import (
     conference,
     register_command,
@@ -150,15 +150,15 @@ async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
     )
     deadline_ms = owner.now_ms + 7 * DAY_MS
     clock.ms = deadline_ms + 29_999
-    assert await ledger.adapter.due(0, clock.ms, limit=10) == []
+    assert await due_work(ledger.adapter, 0, clock.ms, limit=10) == []
     clock.ms += 1
     due = DueItem("org_1", event, unpaid.id, hold_number=1, due_ms=deadline_ms)
-    assert await ledger.adapter.due(0, clock.ms, limit=10) == [due]
-    assert await ledger.adapter.due(0, deadline_ms, limit=10) == []
+    assert await due_work(ledger.adapter, 0, clock.ms, limit=10) == [due]
+    assert await due_work(ledger.adapter, 0, deadline_ms, limit=10) == []
     owner.now_ms = clock.ms
     ended = await owner.decide(owner.envelope(ExpireHold(unpaid.id, due.hold_number), event))
     assert [numbered.fact.kind for numbered in ended.facts] == [FactKind.ADDON_EXPIRED]
-    assert await ledger.adapter.due(0, clock.ms + 1, limit=10) == []
+    assert await due_work(ledger.adapter, 0, clock.ms + 1, limit=10) == []
     assert [status for _, (_, _, _, status, *_) in await ledger_rows(ledger.adapter, "seats")] == [
         *["confirmed"] * 2,
         "expired",
@@ -181,8 +181,8 @@ async def test_held_addon_is_due_when_its_event_ends_early(
     await owner.decide(owner.envelope(ChangeEvent(earlier_spec, if_version=2), event))
     clock.ms, ends_ms = earlier_spec.ends_ms() + 1, earlier_spec.ends_ms()
     event_end = DueItem("org_1", event, "", hold_number=0, due_ms=ends_ms)
-    assert await ledger.adapter.due(0, ends_ms + 1, limit=10) == [event_end]
-    due = await ledger.adapter.due(0, ends_ms + 1, limit=10, outlasting=True)
+    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=10) == [event_end]
+    due = await due_work(ledger.adapter, 0, ends_ms + 1, limit=10, outlasting=True)
     assert due == [DueItem("org_1", event, registration.id, hold_number=1, due_ms=ends_ms - 1), event_end]
 
 
