@@ -273,6 +273,8 @@ class BookingCoordinator:
         The booking is done once every occurrence is paid or has expired. If the transfer covers only some
         occurrences, the paid ones stay valid, because they may take place before the unpaid ones expire.
         """
+        if _is_payment_partly_recorded(registrations):  # one mail confirms all that it pays for
+            return now_ms + _RETRY_MS
         deadlines_ms, expired = [], []
         for registration in registrations:
             if is_held_until_paid(registration):
@@ -442,3 +444,11 @@ def _recovered_stage(registrations: Collection[Registration]) -> BookingStage:
 
 def _command_name(record: Record[Booking], command: type[_Command]) -> str:
     return f"{record.id}/{command.__name__}"
+
+
+def _is_payment_partly_recorded(registrations: Sequence[Registration]) -> bool:
+    """Whether an online payment has reached some of these registrations, while others still await it."""
+    recorded = {paid.id for each in registrations if each.account for paid in each.account.payments}
+    return any(
+        each.payment and each.payment.opened and each.payment.opened.id in recorded for each in registrations
+    )

@@ -146,6 +146,7 @@ def test_an_overdue_transfer_keeps_all_dates_for_the_grace_period():
 
 
 def test_one_online_payment_replaces_the_transfer():
+    """The booking is checked while only some dates have their share of the payment."""
 
     async def scenario(simulation):
         platform = simulation.platform
@@ -155,6 +156,16 @@ def test_one_online_payment_replaces_the_transfer():
         events, first, _ = await book_held_dates(platform, payment={"transfer": ACCOUNT, "online": {}})
         assert "Pay €75 now for 3 dates" in (await platform.public.get(f"/r/{first['link']}")).text
         assert simulation.provider.pay((await start_online_payment(platform, first["link"]))["id"])
+        features = platform.service.features
+        submit = features.online_payments.purchases.submit
+
+        async def submit_and_check_booking(*arguments):
+            decided = await submit(*arguments)
+            (booking,) = await features.bookings.coordinator.records.load_all("acme")
+            await features.bookings.coordinator.advance(booking)
+            return decided
+
+        features.online_payments.purchases.submit = submit_and_check_booking
         await simulation.wait_hours(1)
         assert await statuses(platform, events) == ["confirmed"] * 3
         assert subjects(platform) == [REQUEST, CONFIRMATION]
