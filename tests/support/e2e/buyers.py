@@ -75,13 +75,18 @@ class Buyer:
                 # Queue the delivered webhooks again: the killed server may not have acted on them.
                 self.double.notices[:0], self.delivered_webhooks = self.delivered_webhooks, []
 
-    async def buy(self, event, number):
-        """Order, pay, and get a partial refund. Return the payment."""
+    async def pay(self, event, number):
+        """Order and pay. Return the registration's path and the payment."""
         created = await self.request("POST", f"/v1/events/{event}/registrations", person(number), number)
         path = f"/v1/registrations/{created['registration']['id']}"
         payment = await self.until(f"{path}/online-payments", lambda result: result["url"], {}, method="POST")
         assert self.double.pay(payment["url"].rpartition("/")[2])
         await self.until(path, lambda result: result["registration"]["status"] == "confirmed")
+        return path, payment
+
+    async def buy(self, event, number):
+        """Order, pay, and get a partial refund. Return the payment."""
+        path, payment = await self.pay(event, number)
         body = {"payment": payment["id"], "amount_minor": REFUND_MINOR}
         # Adding 1,000 gives the refund a different idempotency key from the order.
         await self.request("POST", f"{path}/refunds", body, 1_000 + number)

@@ -12,6 +12,13 @@ from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 ONLINE_PAYMENT = {"payment": {"online": {"minutes": 30}}}
+TWO_DAYS = {
+    "starts_at": "2031-05-01T10:00",
+    "ends_at": "2031-05-02T18:00",
+    "days": [
+        {"key": f"d{n}", "starts_at": f"2031-05-0{n}T10:00", "ends_at": f"2031-05-0{n}T18:00"} for n in (1, 2)
+    ],
+}
 
 
 @asynccontextmanager

@@ -13,7 +13,8 @@ import pytest
 
 from tests.payment_doubles import mollie, stripe
 from tests.support.e2e.buyers import CREATE_REFUND, CREATE_SESSION, GET_SESSION, REFUND_MINOR, Buyer
-from tests.support.e2e.running import ServerProcess, person
+from tests.support.e2e.running import ServerProcess, person, until
+from tests.support.payments.shop import TWO_DAYS
 
 KILL_POINTS = [
     (CREATE_SESSION, "before", 0.0),
@@ -62,6 +63,28 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: ServerProcess) -
     code, out = await platform.run("audit", "--json")
     assert code == 0, out
     fake_provider.close()
+
+
+@pytest.mark.slow
+async def test_refunds_of_a_cancelled_day_continue_after_a_graceful_restart(platform: ServerProcess) -> None:
+    """The server gets SIGTERM as soon as the first price is lowered. No payment is polled for a day."""
+    with closing(stripe.StripeDouble()) as provider:
+        await platform.stop()
+        platform.settings |= {"VELTRIX_PAYMENTS_STRIPE_URL": provider.url}
+        await platform.start()
+        key = await platform.key()
+        buyer = Buyer(platform, provider, key)
+        account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": provider.signing_secret}
+        await buyer.request("PUT", "/v1/payment-account", account)
+        event = await platform.open_event(
+            key, payment={"online": {}}, pools=[{"key": "main", "capacity": 20}], **TWO_DAYS
+        )
+        orders = [(await buyer.pay(event, number))[0] for number in range(1, 21)]
+        await buyer.request("POST", f"/v1/events/{event}/days/d2/cancel", {"refund": True})
+        await buyer.until(orders[0], lambda result: result["registration"]["payment"]["total_minor"] < 2_500)
+        assert await platform.stop() == 0
+        await platform.start()
+        await until(lambda: all(paid.refunded for paid in provider.payments.values()), provider.payments)
 
 
 async def test_mollie_payment_on_localhost_is_confirmed_without_a_webhook(platform: ServerProcess) -> None:

@@ -8,7 +8,7 @@ import pytest
 from tests.support.clock import wall_clock, within
 from tests.support.outages import stalled_kinds
 from tests.support.payments.refunds import buy_online, wait_for_recorded_refund, wait_for_refund
-from tests.support.payments.shop import online_shop
+from tests.support.payments.shop import TWO_DAYS, online_shop
 from tests.support.platform import notices_of
 from tests.support.restarts import disconnect_feed, restart_after
 from veltrix.domain import limits
@@ -18,11 +18,6 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor
 from veltrix.ports.payment_provider import RefundOrder
 
-DAYS = [
-    {"key": f"d{day}", "starts_at": f"2031-05-0{day}T10:00", "ends_at": f"2031-05-0{day}T18:00"}
-    for day in (1, 2)
-]
-
 
 async def let_payments_age():
     """Skip a month, after which the next poll of each payment is weeks away."""
@@ -31,7 +26,7 @@ async def let_payments_age():
 
 
 async def test_refunds_of_a_cancelled_day_continue_after_a_restart():
-    async with online_shop(days=DAYS, ends_at="2031-05-02T18:00") as (platform, provider, event):
+    async with online_shop(**TWO_DAYS) as (platform, provider, event):
         payments = [(await buy_online(platform, provider, event, name))[2] for name in ("Ada", "Bo", "Cy")]
         await let_payments_age()
         request = platform.organizer.post(f"/v1/events/{event}/days/d2/cancel", json={"refund": True})
