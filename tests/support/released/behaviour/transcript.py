@@ -20,6 +20,7 @@ _MASKS = {
     re.compile(r"\b(whsec|vk)_[\w+/=-]+"): r"\1_…",  # webhook secrets and API keys
     re.compile(r"\b[A-Z0-9]{5,6}-[A-Z0-9]{5,7}\b"): "REFERENCE",
     re.compile(r"[A-Za-z0-9]{24,}|(?<![A-Za-z0-9])[0-9a-f]{12,}"): "…",  # tokens and hashes
+    re.compile(r"(pay_…-\d+-)[0-9a-f]{11}"): r"\1TIME",  # the id of a refund ends with its time in ms
     re.compile(r"\b[A-Z0-9]{4}(-[A-Z0-9]{4}){2}\b"): "CODE",
 }
 _MASKED_FIELDS = frozenset({"arrival", "idempotency_key", "instance", "offset", "request_id", "traceparent"})
