@@ -314,6 +314,7 @@ def test_right_to_left_mail_mirrors_the_layout_and_isolates_the_title(monkeypatc
     assert rendered.subject.endswith(f"dates: \u2068{TITLE}\u2069")
 
 
+@pytest.mark.alike(every=3)  # every mail and every language still occurs
 @pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize("kind", TEMPLATED)
 def test_mails_of_notices_are_rendered_in_every_language(kind, language):

@@ -34,8 +34,10 @@ DRAW_DELAY = timedelta(minutes=20)
 """The time between the interlude and the closing of a draw."""
 _WAYS_WITH_ALL_FEATURES = [way for way in Way if way not in (*DRAWS, *SERIES_WAYS)]
 """The ways that support every feature."""
-# Random feature combinations per way and interlude, in a sampled run and in a full run.
-COMBINATIONS, COMBINATIONS_IN_FULL = 1, 10
+COMBINATIONS_IN_FULL = 10
+"""Random feature combinations for each way and interlude, in a full run."""
+COMBINATION_SHARE = 0.25
+"""The share of those pairs that get one combination in a sampled run."""
 
 
 @dataclass(frozen=True)
@@ -87,7 +89,10 @@ def _cells_with(way: Way, interlude: str, *, full: bool, seed: int) -> list[Cell
     if full or interlude == MAIN_INTERLUDE:
         selections += FIXED_COMBINATIONS
     random = Random(f"{way} {interlude} {seed}")
-    selections += [_combination(random) for _ in range(COMBINATIONS_IN_FULL if full else COMBINATIONS)]
+    if full:
+        selections += [_combination(random) for _ in range(COMBINATIONS_IN_FULL)]
+    elif random.random() < COMBINATION_SHARE:
+        selections.append(_combination(random))
     return [
         Cell(way, names, interlude)
         for names in dict.fromkeys(selections)
