@@ -11,7 +11,7 @@ SHELL := /bin/sh
 BIN := .venv/bin
 RUNTIME := .venv/.installed-runtime
 DEV := .venv/.installed-dev
-SOURCES := $(wildcard src benchmarks tests docs/conf.py)
+SOURCES := $(wildcard src benchmarks scripts tests docs/conf.py)
 # Tests need no annotations.
 TYPED := $(wildcard src benchmarks)
 page_files = $(wildcard $(foreach folder,kit site/* console/*,src/veltrix/$(folder)/$(1)))

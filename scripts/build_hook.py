@@ -39,7 +39,7 @@ class CustomBuildHook(BuildHookInterface):  # type: ignore[type-arg]
             commit = packed.read_text("utf-8").strip()
         elif not (commit := os.environ.get("SOURCE_COMMIT", "")):
             try:
-                done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603 - no input
+                done = subprocess.run(command, capture_output=True, text=True, check=False)
                 commit = done.stdout.strip()
             except FileNotFoundError:  # there is no git, as in images of Python
                 commit = ""

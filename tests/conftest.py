@@ -104,7 +104,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     timeouts first, and the system suite before the fast suite.
     """
     deselected = {item for item in items if not _belongs_to_its_suite(item)}
-    if not config.getoption("--full"):
+    if not config.getoption("--full") and not config.getoption("-k"):  # -k may name a case outside the sample
         deselected |= set(_redundant_cases([item for item in items if item not in deselected]))
     config.hook.pytest_deselected(items=[*deselected])
     items[:] = [item for item in items if item not in deselected]

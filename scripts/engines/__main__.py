@@ -56,6 +56,8 @@ class Installation:
         return True
 
     def _report(self, text: str, finished: int = 0) -> None:
+        if interrupted.is_set():  # then all running steps fail
+            return
         with self._printing:
             self._finished += finished
             print(f"[{self._finished:2}/{len(self._tools)}] {text}", flush=True)
@@ -73,7 +75,7 @@ def chosen_tools() -> list[Tool]:
     parser.add_argument("--quick", action="store_true", help="leave out what only slow tests need")
     arguments = parser.parse_args()
     if unknown := set(arguments.names) - set(TOOLS):
-        parser.error(f"unknown tools: {', '.join(sorted(unknown))}")
+        parser.error(f"unknown tools: {', '.join(sorted(unknown))}; choose from {', '.join(TOOLS)}")
     names = set(arguments.names or (CLUSTER if arguments.cluster else QUICK if arguments.quick else TOOLS))
     for tool in reversed(TOOLS.values()):
         if tool.name in names:

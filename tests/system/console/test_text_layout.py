@@ -8,6 +8,7 @@ from tests.support.console.browsing import Browser
 from tests.support.console.in_browser import check_page, served_console
 from tests.support.console.kinds import BLOOD_DRIVE, CAMP, PARENTS_EVENING, THEATRE, TOURS, create_and_open
 from tests.support.platform import order_body
+from tests.support.series.series import create_weekly_series
 from veltrix.console.creation.event_kinds import EVENT_KINDS
 from veltrix.texts import CONSOLE_LANGUAGES, LANGUAGES
 
@@ -80,7 +81,9 @@ async def test_the_pages_of_each_kind_are_legible_in_every_language(tab, full):
             for form in (BLOOD_DRIVE, PARENTS_EVENING, THEATRE, TOURS | soon, CAMP)
         ]
         order = (await platform.register(theatre["id"], order_body(category="regular"))).json()["link"]
+        course = await create_weekly_series(platform, rule="FREQ=MONTHLY;COUNT=12", only_together=True)
         public_paths = [
+            f"/e/acme/{course}",  # has a tile with each month's name
             *(f"/e/acme/{event['series']}" for event in (tours, theatre)),
             *(f"/e/{event['id']}" for event in (blood_drive, theatre, camp)),
             f"/e/{parents_evening['id']}?step=details&n.ticket=1",
