@@ -31,6 +31,7 @@ _OPTIONS = (
     "--disable-gpu",
     "--no-first-run",
     "--accept-lang=en-US",
+    "--enable-bfcache",  # only the headless shell needs this to keep pages for going back
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-extensions",

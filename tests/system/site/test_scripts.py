@@ -26,7 +26,8 @@ const orderAgain = () => {
   orderForm.elements.namedItem("email").value = "ada@example.org";
   orderForm.requestSubmit();
 };
-if (orderForm) window.addEventListener("pageshow", orderAgain);
+// A form that is sent while its page is loading replaces that page in the history.
+if (orderForm) window.addEventListener("pageshow", () => setTimeout(orderAgain));
 else window.addEventListener("load", () => setTimeout(() => history.back()));
 """
 REPORT_SEATS_LEFT = b"""
