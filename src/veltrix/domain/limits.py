@@ -578,6 +578,7 @@ READER_BUFFERED_FACTS_MAX: Final = 10_000  # relevant facts in memory; older one
 READER_SKIPPED_FACTS_MAX: Final = 2_000  # irrelevant facts after which the cursor is saved
 REACTION_DELAY_S: Final = 0.1  # facts that arrive within this time are handled together
 REACTION_CURSOR_S: Final = 20.0  # a cursor that is behind the ledger for so long is moved
+REACTION_LAG_MAX_S: Final = 120  # then operators are alerted; a healthy cursor lags by up to a minute
 
 # -- the stored journal --------------------------------------------------------------------------
 JOURNAL_DELAY_S: Final = 0.5  # facts that arrive within this time share a transaction

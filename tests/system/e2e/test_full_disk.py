@@ -40,7 +40,7 @@ def tiny_disk(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
     for command in commands:
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         if result.returncode:
-            unavailable(f"the right to mount a small disk ({result.stderr.strip()})")
+            unavailable("root, to mount a small disk")
     try:
         yield mounted
     finally:

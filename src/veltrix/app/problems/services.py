@@ -83,7 +83,7 @@ async def check_work(stalls: Stalls, reaction_lag: ReactionLag, clock: Clock) ->
     for problem in stalled_work(oldest_due_s):
         yield problem
     for name, lag_s in (await reaction_lag.measure()).items():
-        if lag_s > limits.STALLED_AFTER_S:
+        if lag_s > limits.REACTION_LAG_MAX_S:
             yield Diagnosis(
                 ProblemKind.STALLED,
                 f"the reaction {name} is behind: by {lag_s:,.0f} s",

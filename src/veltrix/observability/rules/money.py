@@ -36,7 +36,7 @@ MONEY: Final = Group(
         Alert(
             name="VeltrixReactionLag",
             severity=Severity.WARNING,
-            expr=f"max by (reaction) (veltrix_reaction_lag_seconds) > {limits.STALLED_AFTER_S}",
+            expr=f"max by (reaction) (veltrix_reaction_lag_seconds) > {limits.REACTION_LAG_MAX_S}",
             hold="2m",
             summary="Changes are not followed up: refunds, invoices or pass visits may be delayed.",
             description="The reaction {{ $labels.reaction }} is {{ $value | humanizeDuration }} behind.",

@@ -48,8 +48,9 @@ async def test_unreachable_endpoint_is_reported_and_the_other_is_still_checked(e
     assert codes(findings) == {"etcd_unreachable", "etcd_members"}
 
 
-async def test_inspection_does_not_change_the_etcd_revision(etcd_server):
-    config = local_config(etcd_server)
+async def test_inspection_does_not_change_the_etcd_revision(slow_election_etcd):
+    """This needs a member of its own, because other tests write to the shared one."""
+    config = local_config(slow_election_etcd, etcd_call_timeout="1 s")
     await inspect_etcd(etcd_settings(config))
     client = await EtcdClient.open(etcd_settings(config))
     before = client.revision().revision
