@@ -23,8 +23,9 @@ from tests.support.engines import directory_for, unavailable
 from tests.support.programs import installed
 from veltrix.lab.cluster.tools import Tools
 
-_PROGRAMS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
-"""The first is Chromium without its windows, which needs a third less CPU time."""
+_PROGRAMS = ("/usr/lib/chromium/chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
+"""The first is Chromium without its windows, which needs a third less CPU time. Debian's script for it on the
+PATH does not `exec`, so killing that script would leave the browser running."""
 _OPTIONS = (
     "--headless=new",
     "--no-sandbox",
