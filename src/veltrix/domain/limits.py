@@ -489,7 +489,7 @@ SEARCHED_EVENTS_MAX: Final = 8
 WITHDRAWAL_TOLERANCE_MS: Final = 10_000
 """A change that ends a sale this soon ends it at once, because the sender's clock may be ahead."""
 BASE_RULES: Final = 11  # the first version that domain/rules decides; earlier ones are in its legacy
-NEWEST_RULES: Final = 13  # repeats decider.py, so that settings need not import the rules
+NEWEST_RULES: Final = 14  # repeats decider.py, so that settings need not import the rules
 SEARCH_TEXT_MAX_CHARS: Final = 200
 MANUAL_SEARCH_WORDS_MAX: Final = 8
 MANUAL_SEARCH_HITS_MAX: Final = 12

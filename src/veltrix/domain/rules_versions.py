@@ -163,6 +163,7 @@ class Fix(Enum):
     DAY_REFUND_FOLLOWS_SLOTS = 13, "no refund of a day for entry times on other days"
     ANY_PRICE_STEP = 13, "passes and changes of date at any price step"
     REFUND_RELEASES_BUYER = 13, "no new charge for a refunded buyer when the new holder changes the date"
+    CHECKOUT_PAYS_TICKETS_FIRST = 14, "online payments that cover transferred tickets before later add-ons"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

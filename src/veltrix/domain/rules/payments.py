@@ -45,7 +45,12 @@ from veltrix.domain.rules.deadlines import review_overdue_hold
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import Settlement, settle_payment, waive_shortfall
 from veltrix.domain.rules.test_mode import drop_test_mode_money, payment_mode_refusal
-from veltrix.domain.rules.transferred_payments import excluded_tickets, forwardable_minor, unpaid_recipients
+from veltrix.domain.rules.transferred_payments import (
+    excluded_tickets,
+    forwardable_minor,
+    payable_recipients,
+    split_payment,
+)
 
 
 def record_payment(context: Context, body: RecordPayment) -> StepResult:
@@ -66,7 +71,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     received = _build_payment(context, body, after)
     # An online payment is not forwarded to tickets that its checkout did not include.
     excluded_numbers = excluded_tickets(after, body)
-    forwarded_minor = forwardable_minor(context, after, body.amount_minor, excluded_numbers)
+    forwarded_minor = forwardable_minor(context, after, received, excluded_numbers)
     after.external_ref = body.reference or after.external_ref
     # `question` is the id of what this payment resolves: an unmatched line of a bank statement, or the
     # online checkout in progress (`opened`).
@@ -179,10 +184,10 @@ def _forward(
     """
     origin = context.event_state.registrations[body.registration]
     assert origin is not None, "its payment was just recorded"
-    recipient, unpaid_minor = next(
-        unpaid_recipients(context, origin, excluded), (origin, remainder.arrived_minor)
-    )
-    share = replace_fields(remainder, arrived_minor=min(remainder.arrived_minor, unpaid_minor))
+    recipients = payable_recipients(context, origin, excluded)
+    shares = split_payment(context, remainder, recipients)
+    recipient = next((candidate for candidate in recipients if candidate.id in shares), origin)
+    share = replace_fields(remainder, arrived_minor=shares.get(recipient.id, remainder.arrived_minor))
     remainder = replace_fields(remainder, arrived_minor=remainder.arrived_minor - share.arrived_minor)
     after = next_version(context, recipient, payment=payment_of(recipient))
     kind, reason = _credit(context, body, after, share, recipient.person)

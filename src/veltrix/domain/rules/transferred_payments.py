@@ -7,11 +7,14 @@ registration, the "origin". The origin keeps 20 and forwards the other 20.
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections import Counter
+from collections.abc import Container, Iterable, Iterator
 
 from msgspec import UNSET
 
 from veltrix.domain import limits
+from veltrix.domain.accounts.account import ReceivedPayment
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import received_id
@@ -20,6 +23,7 @@ from veltrix.domain.orders.registration import SEATED, MoneySource, Registration
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.lookup import payment_of
 from veltrix.domain.rules.settlement import can_reinstate
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 
 
@@ -60,24 +64,50 @@ def excluded_tickets(origin: Registration, body: RecordPayment) -> tuple[int, ..
 
 
 def forwardable_minor(
-    context: Context, origin: Registration, amount_minor: int, excluded: Container[int]
+    context: Context, origin: Registration, payment: ReceivedPayment, excluded: Container[int]
 ) -> int:
-    """Return the part of a payment that exceeds what `origin` owes, up to what the recipients owe."""
-    unpaid_minor = sum(minor for _, minor in unpaid_recipients(context, origin, excluded))
-    return unpaid_minor and max(0, min(amount_minor - _payable_minor(context, origin), unpaid_minor))
+    """Return the part of a payment that goes to the recipients. Any excess stays with `origin`."""
+    recipients = payable_recipients(context, origin, excluded)
+    if not recipients:
+        return 0
+    shares = split_payment(context, payment, [origin, *recipients])
+    return shares.total() - shares[origin.id]
 
 
-def unpaid_recipients(
+def payable_recipients(
     context: Context, origin: Registration, excluded: Container[int]
-) -> Iterator[tuple[Registration, int]]:
-    """Yield each recipient that can accept a payment, with its unpaid amount."""
-    for _, recipient in transfer_recipients(context.event_state, origin, excluded=excluded):
-        if recipient is None or (
-            recipient.account and len(recipient.account.payments) >= limits.PAYMENTS_MAX
-        ):
-            continue
-        if unpaid_minor := _payable_minor(context, recipient):
-            yield recipient, unpaid_minor
+) -> list[Registration]:
+    """Return the recipients that can accept another payment."""
+    return [
+        recipient
+        for _, recipient in transfer_recipients(context.event_state, origin, excluded=excluded)
+        if recipient is not None
+        and not (recipient.account and len(recipient.account.payments) >= limits.PAYMENTS_MAX)
+    ]
+
+
+def split_payment(
+    context: Context, payment: ReceivedPayment, registrations: Iterable[Registration]
+) -> Counter[str]:
+    """Pay what the registrations owe, in their order, and return the shares by registration id.
+
+    An online payment pays for held add-ons last, because they may have been added during its checkout.
+    """
+    addons_last = payment.source is MoneySource.PROVIDER and context.has(Fix.CHECKOUT_PAYS_TICKETS_FIRST)
+    debts, postponed_debts = [], []
+    for registration in registrations:
+        unpaid_minor = _payable_minor(context, registration)
+        postponed_minor = min(unpaid_minor, _held_addons_minor(registration)) if addons_last else 0
+        debts.append((registration.id, unpaid_minor - postponed_minor))
+        postponed_debts.append((registration.id, postponed_minor))
+    shares = Counter[str]()
+    for registration_id, part_minor in take_in_order(payment.arrived_minor, debts + postponed_debts):
+        shares[registration_id] += part_minor
+    return shares
+
+
+def _held_addons_minor(registration: Registration) -> int:
+    return sum(ticket.price_minor for ticket in registration.seats if ticket.held_until_ms is not None)
 
 
 def _payable_minor(context: Context, registration: Registration) -> int:

@@ -26,13 +26,14 @@ from tests.support.domain.conference import (
     submit_as_buyer,
     with_workshop,
 )
+from tests.support.domain.online_payments import open_payment, record_provider_payment
 from tests.support.domain.partition import Partition, dummy_payload, fact_kinds, partition_with_rules
 from tests.support.domain.refunds import held_money
 from tests.support.rules_versions import MONEY_SOURCES
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, Judgement
-from veltrix.domain.events.event import PaymentTerms
+from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import LATE_PAYMENT, NEARLY_PAID, PAID_AFTER_TRANSFER, PAYMENT_QUESTION, FactKind
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.mail.kinds import NoticeKind
@@ -304,3 +305,28 @@ def test_buyer_cannot_cancel_a_transferred_ticket_of_a_waitlisted_party(partitio
     after = partition.registration(party.id)
     assert [(ticket.number, ticket.active) for ticket in after.seats] == [(kept, False), (transferred, True)]
     assert after.status is CONFIRMED, "there was room for one"
+
+
+@pytest.mark.parametrize("addon_ticket", [0, 1], ids=["of the buyer", "of a recipient"])
+@pytest.mark.parametrize(
+    ("rules", "last_status", "addon_status"),
+    [(13, HELD, AddOnStatus.GIVEN), (14, CONFIRMED, AddOnStatus.HELD)],
+)
+def test_checkout_pays_transferred_tickets_before_an_addon_that_was_promoted_meanwhile(
+    addon_ticket, rules, last_status, addon_status
+):
+    partition = partition_with_rules(rules)
+    event = partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
+    rival = with_workshop(partition, event)
+    buyer = registration_after(
+        partition.register(event, "std", "std", "std", addons=((addon_ticket, "rust"),))
+    )
+    open_payment(partition, buyer)
+    holders = [buyer, transfer_ticket(partition, buyer, "bo", 1), transfer_ticket(partition, buyer, "cy", 2)]
+    partition.submit(commands.Cancel(rival.id), event)
+
+    record_provider_payment(partition, buyer, 90_000)
+
+    paid = [partition.registration(holder.id) for holder in holders]
+    assert [holder.status for holder in paid] == [CONFIRMED, CONFIRMED, last_status]
+    assert addons(paid[addon_ticket]) == {"rust": addon_status}

@@ -5,7 +5,11 @@ Empty the list after a release.
 
 from tests.support.released.stored import ExpectedChange
 
-INTENDED: list[ExpectedChange] = []
+INTENDED = [
+    ExpectedChange(
+        "Rules 14 decide unless the operator pins 13.", field=r".*\.rules_version", before=13, today=14
+    ),
+]
 """The accepted differences.
 
 `path` matches the scenario and request, such as `seed 1: POST /v1/events/evt_1/cancel #1`. An entry that
