@@ -166,7 +166,7 @@ async def _build_registration(setup: EngineSetup, port: int, connections: Connec
     await require_erased_keys_destroyed(ledger, keys, log.identity.partitions)
     log_check = LogCheck(log, ledger, feed, kafka)
     await log_check.check()
-    engines = EngineChecks({"ledger": postgres.check, "log": kafka.check, "etcd": coordinator.check})
+    engines = EngineChecks({"ledger": postgres.probe, "log": kafka.check, "etcd": coordinator.check})
 
     def diagnose() -> list[Diagnosis]:
         problems = [*engines.diagnose(), *setup.diagnose_clocks(), *connections.diagnose()]
@@ -322,7 +322,7 @@ async def _build_notification(setup: EngineSetup) -> _Process:
         metrics=setup.metrics,
         tracer=setup.tracer,
     )
-    engine_checks = EngineChecks({"ledger": postgres.check})
+    engine_checks = EngineChecks({"ledger": postgres.probe})
     watch_engines(setup.metrics, engine_checks, None)
     watch_bounds(setup.metrics, service.bounded())
     checker = Checker(
@@ -359,7 +359,7 @@ def _with_engines(
     diagnose: Callable[[], Iterable[Diagnosis]] = tuple,
 ) -> _Process:
     """Build a process that is ready while its engines respond and it holds its lease."""
-    engine_checks = EngineChecks({"ledger": postgres.check, "log": log_probe, "etcd": coordinator.check})
+    engine_checks = EngineChecks({"ledger": postgres.probe, "log": log_probe, "etcd": coordinator.check})
     checks = checks | {
         "ledger_answers": lambda: engine_checks.answers["ledger"],
         "log_answers": lambda: engine_checks.answers["log"],

@@ -815,6 +815,8 @@ TARGETS_FRESH_S: Final = 1.0
 THROTTLED_MAX_S: Final = 3_600.0
 ACTION_PAGE: Final = 500
 ACTION_POLL_S: Final = 1.0
+ACTION_POLLS_PER_PROGRESS_READ: Final = 10
+POSTGRES_ANSWER_FRESH_S: Final = 1.0  # how long any successful call replaces a readiness probe
 ACTION_IDS_MAX: Final = 1_000
 TICKET_RESEND_INTERVAL_S: Final = (
     600  # an address gets its tickets of an event again at most once in this time

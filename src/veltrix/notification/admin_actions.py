@@ -71,6 +71,8 @@ class AdminActionRunner:
     _stopping: bool = False
     _restore_checked: bool = False
     """Whether the one-time check for a restored database has run."""
+    _done_seq: int = 0
+    _polls: int = 0
 
     def stop(self) -> None:
         """Let `run` end after the current page."""
@@ -83,8 +85,9 @@ class AdminActionRunner:
         while not self._stopping:
             delay_s = limits.ACTION_POLL_S
             try:
-                while await self.step() and not self._stopping:
-                    pass
+                has_work = await self._may_have_work()
+                while has_work and not self._stopping:
+                    has_work = await self.step()
                 backoff.record_success()
             except Fenced as error:  # another process is executing the action
                 _log.debug("orders_moved", error=str(error))
@@ -95,9 +98,18 @@ class AdminActionRunner:
                 delay_s = 10 * limits.ACTION_POLL_S
             await wait_for_wakeup(self._wake, delay_s, self._wake.set)
 
+    async def _may_have_work(self) -> bool:
+        """Poll with one query. The progress is reread regularly, because a failover can take it back."""
+        is_progress_due = self._polls % limits.ACTION_POLLS_PER_PROGRESS_READ == 0
+        self._polls += 1
+        return is_progress_due or bool(
+            await self.notification_settings.actions(after_seq=self._done_seq, limit=1)
+        )
+
     async def step(self) -> bool:
         """Execute the next action, or one page of it if it affects many notices. Return False if idle."""
         progress = await self.action_executor.progress()
+        self._done_seq = progress.seq
         actions = await self.notification_settings.actions(after_seq=progress.seq, limit=1)
         if not actions:
             return await self._rewind_after_restore(progress)

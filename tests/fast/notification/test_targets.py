@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -119,6 +120,24 @@ async def test_410_disables_the_endpoint_until_it_is_enabled_and_replayed():
     await webhooks.dispatch()
     assert {delivery.status for delivery in await webhooks.hooks()} == {NoticeStatus.ACCEPTED}
     assert len({post.notice for post in webhooks.poster.posts}) == 3, "replayed under their own ids"
+
+
+async def test_an_idle_runner_rarely_reads_its_progress_and_finds_an_action_with_the_next_poll():
+    webhooks = await WebhookHarness.build(lambda post: OK, endpoint())
+    store, wake = Mock(wraps=webhooks.store), Mock()
+    runner = AdminActionRunner(
+        webhooks.notification_settings, store, webhooks.components.dispatcher.clock, wake
+    )
+    running = asyncio.create_task(runner.run())
+    await asyncio.sleep((limits.ACTION_POLLS_PER_PROGRESS_READ + 1.5) * limits.ACTION_POLL_S)
+    assert store.progress.call_count == 2
+    await webhooks.notification_settings.add_action(
+        AdminAction(AdminActionKind.PING, webhooks.organizer, webhooks.notifications.clock.ms, target="ep_1")
+    )
+    await asyncio.sleep(limits.ACTION_POLL_S)
+    wake.assert_called_once()
+    runner.stop()
+    await running
 
 
 async def test_a_ping_goes_to_its_endpoint_alone():

@@ -30,6 +30,7 @@ from veltrix.adapters.postgres.connections import (
 from veltrix.adapters.postgres.errors import is_connection_lost, port_error
 from veltrix.adapters.postgres.meters import NullMeters, PostgresMeters
 from veltrix.adapters.postgres.settings import APPLICATION_NAME_MAX_CHARS, PostgresSettings
+from veltrix.domain import limits
 from veltrix.ports.client_statistics import PoolFigures
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
@@ -71,6 +72,7 @@ class Postgres:
         self._failed_searches = 0
         self._consecutive_failures = 0
         self._last_search_error = ""
+        self._since_answer: Stopwatch | None = None
         self._tasks: set[asyncio.Task[Any]] = set()
         self._closed = False
 
@@ -98,6 +100,11 @@ class Postgres:
     async def check(self) -> None:
         """Raise `Unavailable` unless the primary answers."""
         await self.read(lambda connection: connection.fetchval("SELECT 1"))
+
+    async def probe(self) -> None:
+        """Like `check`, but without a query if another call has just succeeded."""
+        if self._since_answer is None or self._since_answer.seconds() > limits.POSTGRES_ANSWER_FRESH_S:
+            await self.check()
 
     async def read(self, work: Work[T]) -> T:
         """Run a call that only reads. It continues in the background if the caller is cancelled."""
@@ -205,6 +212,7 @@ class Postgres:
         if writing and link.server_warning:
             self._meters.call_failed(unknown=True)
             raise OutcomeUnknown(f"committed only on the primary: {link.server_warning}")
+        self._since_answer = stopwatch
         return result
 
     def _handle_error(self, link: Link, error: Exception, *, writing: bool) -> Exception:

@@ -9,11 +9,13 @@ from __future__ import annotations
 import asyncio
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
 from veltrix.adapters.postgres import Postgres, PostgresSettings, connections
 from veltrix.adapters.postgres.connections import Address, NotPrimary, Recency, find_primary
+from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 
 SETTINGS = PostgresSettings(("silent:1", "standby:1"))
@@ -70,6 +72,20 @@ async def test_search_waits_for_promotion_when_only_a_standby_exists(monkeypatch
     hosts = FakeHosts(monkeypatch, promoted_after=3)
     await find_primary(SETTINGS, SESSION_NAME, [("standby", 1)])
     assert hosts.connected == ["standby"]
+
+
+async def test_probe_queries_only_if_no_call_has_just_succeeded(monkeypatch):
+    FakeHosts(monkeypatch, promoted_after=0)
+    monkeypatch.setattr(connections, "monotonic", asyncio.get_running_loop().time)
+    pool = await Postgres.open(PostgresSettings(("standby:1",)))
+    pool.check = AsyncMock()
+    await pool.read(lambda _: asyncio.sleep(0))
+    await pool.probe()
+    pool.check.assert_not_awaited()
+    await asyncio.sleep(limits.POSTGRES_ANSWER_FRESH_S)
+    await pool.probe()
+    pool.check.assert_awaited_once()
+    await pool.close()
 
 
 async def test_search_times_out_and_reports_last_error_of_each_host(monkeypatch: pytest.MonkeyPatch) -> None:
