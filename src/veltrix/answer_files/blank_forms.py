@@ -16,7 +16,8 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.encoding.file_answers import file_name, upload_token
 from veltrix.ports.access import Scope
-from veltrix.ports.paging import all_events
+from veltrix.ports.event_query import EventQuery
+from veltrix.ports.paging import recent_events
 from veltrix.ports.registration import Ports
 from veltrix.records.store import RecordStore
 from veltrix.web.authorization import Audience
@@ -92,7 +93,7 @@ class BlankForms:
         if len(form_ids) < limits.BLANK_FORMS_MAX:
             return
         needed_until_ms = Counter[str | None]()
-        async for view in all_events(self._ports.queries, organizer):
+        for view in await recent_events(self._ports.queries, EventQuery(organizer), now_ms):
             spec = view.event.spec
             # The union of two counters keeps the larger value, here the later end.
             needed_until_ms |= Counter(

@@ -669,7 +669,6 @@ PDF_IDLE_S: Final = 3_600.0  # the timeout for PDFs that are rendered at idle pr
 # -- messages to people of earlier events ----------------------------------------------------------
 EARLIER_EVENTS_MAX: Final = 10
 EARLIER_EVENTS_SHOWN: Final = 30
-EARLIER_SEARCHED_MAX: Final = 2_000  # an organizer's events that are searched for earlier audiences
 PAST_ATTENDEES_COUNTED_MAX: Final = 5_000  # registrations that are compared to count people before sending
 PAST_ATTENDEE_COUNT_TTL_S: Final = 60.0
 PAST_ATTENDEES_BATCH_SIZE: Final = 50
@@ -718,7 +717,8 @@ DRAFTS_SHOWN: Final = 10
 PREVIEW_DAYS: Final = 365  # how long the link to a draft works at most
 EVENTS_SHOWN: Final = 48  # on a page of the console
 COMPARED_EVENTS_MAX: Final = 50  # events offered for comparison
-LISTED_SCANNED_MAX: Final = 5_000  # events of an organizer that the public list looks at
+EVENTS_READ_AT_ONCE: Final = 50  # before other tasks run
+RECENT_EVENTS: Final = 100  # past events that menus offer, and whose typed codes the door recognizes
 LISTED_PAST_DAYS: Final = 90  # how long the calendar keeps events that are over
 
 # -- personal data -------------------------------------------------------------------------------

@@ -21,7 +21,10 @@ from veltrix.domain.commands import CheckIn
 from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.ports.access import Scope
+from veltrix.ports.event_query import PUBLISHED, EventQuery
+from veltrix.ports.paging import recent_events
 from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
 from veltrix.schemas.registration_requests import Key, TicketNumber, check_line, parse_instant
 from veltrix.schemas.registration_responses import CheckedIn, format_timestamp
 from veltrix.web.authentication import require_scope
@@ -34,7 +37,6 @@ _ROUTE: Final = "POST /v1/events/{event}/check-ins"
 # Extracts the device and the time from the detail of an `already_checked_in` refusal.
 _EARLIER_CHECK_IN: Final = re.compile(r"checked in (?:by (\S+) )?at (\d+)")
 # The most events that are searched for a ticket that is not valid for the scanned event.
-_OTHER_EVENTS_MAX: Final = 200
 _SCAN_MAX_CHARS: Final = 500
 
 
@@ -59,10 +61,12 @@ class CheckInOperations:
     def __init__(
         self,
         queries: Queries,
+        clock: Clock,
         links: Links,
         submitter: CommandSubmitter,
     ) -> None:
         self._queries = queries
+        self._clock = clock
         self._links = links
         self._submitter = submitter
 
@@ -163,7 +167,7 @@ class CheckInOperations:
         views = (
             [await queries.event(scan.event)]
             if scan.event
-            else await queries.events(organizer, "", _OTHER_EVENTS_MAX)
+            else await recent_events(queries, EventQuery(organizer, PUBLISHED), self._clock.now_ms())
         )
         for view in filter(None, views):
             # Verifying a code needs the starts of the event's ranges of holder versions: 1, and a higher one

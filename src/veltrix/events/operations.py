@@ -46,10 +46,12 @@ from veltrix.domain.validation.event import (
     check_spec,
 )
 from veltrix.encoding.encryption import KeyedHashes
+from veltrix.events.visible_events import visible_events
 from veltrix.formatting.name_matching import fold_name
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.paging import all_events
+from veltrix.ports.event_query import EventOrder, EventQuery
+from veltrix.ports.paging import find_events
 from veltrix.ports.queries import EventView, Filter
 from veltrix.ports.registration import Ports
 from veltrix.schemas.event_parsing import faults_in_body, parse_event_spec
@@ -103,7 +105,11 @@ EVENT_CHANGE_ERRORS: Final = (
 """The problems of an operation that patches an event."""
 
 _CREATE_ROUTE: Final = "POST /v1/events"
-_SORT_ORDERS: Final = ("id", "start", "-start")
+_SORT_ORDERS: Final = {
+    "id": EventOrder.ID,
+    "start": EventOrder.EARLIEST_START,
+    "-start": EventOrder.LATEST_START,
+}
 _STATUS: Final = QueryParam(
     "status",
     "Only events with this status.",
@@ -146,6 +152,15 @@ _EXAMPLE: Final = {
     "waitlist": {"size": 50, "mode": "strict"},
 }
 _EXAMPLE_PATCH: Final = {"venue": "New Town Hall"}
+
+
+def _cursor_scope(organizer: str, query: Query) -> str:
+    """Name a list of events, so that its cursors are refused under other filters."""
+    if not query.keys() & {"status", "order", "metadata", "series"}:
+        return organizer
+    metadata_hash = hashlib.sha256(query["metadata"].encode()).hexdigest() if query.get("metadata") else ""
+    parts = organizer, query.get("status", ""), query.get("order", "id"), metadata_hash
+    return "/".join((*parts, query["series"]) if query.get("series") else parts)
 
 
 def edited_occurrence(series: SeriesMembership, old_spec: EventSpec, new_spec: EventSpec) -> SeriesMembership:
@@ -268,77 +283,38 @@ class EventOperations:
         returns="A page",
         problems=("bad_cursor",),
     )
-    async def list_events(self, request: HttpRequest, organizer: str, key: ApiKey, query: Query) -> EventPage:
+    async def list_events(self, organizer: str, key: ApiKey, query: Query) -> EventPage:
         limit = page_size(query)
-        if query.keys() & {"status", "order", "metadata", "series"}:
-            return await self._list_filtered(request, query, limit)
-        after_id = parse_cursor(query, "events", organizer, str) or ""
-        views = await self._queries.events(organizer, after_id, limit + 1)
-        page = views[:limit]
-        next_cursor = encode_cursor("events", organizer, page[-1].event.id) if len(views) > limit else None
-        visible = [
-            await self._event_out(view, full=True) for view in page if key.can_access_event(view.event.id)
-        ]
-        return EventPage(visible, next_cursor)
-
-    async def _list_filtered(self, request: HttpRequest, query: dict[str, str], limit: int) -> EventPage:
-        """A filtered or sorted page. An organizer has few enough events to do this in memory."""
         status, order = query.get("status", ""), query.get("order", "id")
         for name, value, allowed in (("status", status, [*EventStatus, ""]), ("order", order, _SORT_ORDERS)):
             if value not in allowed:
                 raise invalid_query(name, "no_choice")
         metadata_filter = parse_metadata_filter(query)
-        organizer = request.organizer_key.organizer
-        series = query.get("series", "")
-        candidates = await (
-            self._load_by_series(request.organizer_key, series) if series else self._load_all(organizer)
+        wanted = await visible_events(key, self._series_reader, query.get("series", ""))
+        statuses = [candidate for candidate in wanted.statuses if status in ("", candidate)]
+        wanted = replace(wanted, statuses=statuses, order=_SORT_ORDERS[order])
+        cursor_scope = _cursor_scope(organizer, query)
+        after = parse_cursor(query, "events", cursor_scope, str) or ""
+        views = await (
+            self._with_metadata(wanted, after, limit + 1, *metadata_filter)
+            if metadata_filter
+            else self._queries.events(wanted, after, limit + 1)
         )
-        views = [
-            view
-            for view in candidates
-            if status in ("", view.event.status) and request.organizer_key.can_access_event(view.event.id)
-        ]
-        if order != "id":
-            views.sort(key=lambda view: view.event.spec.starts_ms(), reverse=order == "-start")
-        if metadata_filter is not None:
-            key = metadata_filter[0]
-            text = fold_name(metadata_filter[1])
-            views = [view for view in views if fold_name(dict(view.event.spec.metadata).get(key, "")) == text]
-        metadata_hash = (
-            "" if metadata_filter is None else hashlib.sha256(query["metadata"].encode()).hexdigest()
-        )
-        cursor_scope = f"{organizer}/{status}/{order}/{metadata_hash}" + (f"/{series}" if series else "")
-        last_id = parse_cursor(query, "events", cursor_scope, str)
-        ids = [view.event.id for view in views]
-        start = ids.index(last_id) + 1 if last_id in ids else 0
-        page = views[start : start + limit]
-        next_cursor = (
-            encode_cursor("events", cursor_scope, page[-1].event.id) if len(views) > start + limit else None
-        )
+        page = views[:limit]
+        next_cursor = encode_cursor("events", cursor_scope, page[-1].event.id) if len(views) > limit else None
         return EventPage([await self._event_out(view, full=True) for view in page], next_cursor)
 
-    async def _load_all(self, organizer: str) -> list[EventView]:
-        return [view async for view in all_events(self._queries, organizer)]
-
-    async def _load_by_series(self, key: ApiKey, series: str) -> list[EventView]:
-        """The occurrences of a series; for "none", the events that are in no series visible to the key. Other
-        events are not loaded."""
-        queries = self._queries
-        organizer = key.organizer
-        series_by_event = await self._series_reader.series_ids_by_event(organizer)
-        if series == "none":
-            series_by_event = {
-                event: series_id
-                for event, series_id in series_by_event.items()
-                if key.can_access_event(series_id)
-            }
-        wanted_series = "" if series == "none" else series
-        ids = [
-            event_id
-            for event_id in await queries.event_ids(organizer)
-            if series_by_event.get(event_id, "") == wanted_series
-        ]
-        return [view for event_id in ids if (view := await queries.event(event_id)) is not None]
+    async def _with_metadata(
+        self, wanted: EventQuery, after: str, limit: int, name: str, value: str
+    ) -> list[EventView]:
+        """Search the events until a page is full, because metadata has no index."""
+        views = []
+        async for view in find_events(self._queries, wanted, after):
+            if fold_name(dict(view.event.spec.metadata).get(name, "")) == fold_name(value):
+                views.append(view)
+                if len(views) == limit:
+                    break
+        return views
 
     @Operation(
         "GET",

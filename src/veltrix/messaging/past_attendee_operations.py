@@ -3,22 +3,20 @@ them a message about a new event would reach."""
 
 from __future__ import annotations
 
-from typing import Final
-
 import msgspec
 
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
 from veltrix.messaging.past_attendees import PastAttendees, asks_for_news
 from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.event_query import EventOrder, EventQuery, EventTrait
+from veltrix.ports.paging import find_events
 from veltrix.ports.queries import Queries
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.web.operations import MESSAGES, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import Query
-
-_PAGE_SIZE: Final = 100
 
 
 class EarlierEvent(msgspec.Struct):
@@ -77,26 +75,24 @@ class PastAttendeeOperations:
     async def _selectable_events(self, request: HttpRequest, current_event: str) -> list[EarlierEvent]:
         """Return the organizer's other events that have a news opt-in and that the API key may see."""
         key = request.organizer_key
-        after = ""
+        query = EventQuery(
+            key.organizer,
+            order=EventOrder.LATEST_START,
+            ids=key.events or None,
+            excluded_ids=[current_event],
+            having=EventTrait.PERMISSION_QUESTION,
+        )
         events = []
-        for _ in range(limits.EARLIER_SEARCHED_MAX // _PAGE_SIZE):
-            page = await self._queries.events(key.organizer, after, _PAGE_SIZE)
-            events += [
-                view.event
-                for view in page
-                if view.event.id != current_event
-                and key.can_access_event(view.event.id)
-                and asks_for_news(view.event)
-            ]
-            if len(page) < _PAGE_SIZE:
-                break
-            after = page[-1].event.id
-        events.sort(key=lambda event: event.spec.starts_ms(), reverse=True)
+        async for view in find_events(self._queries, query):
+            if asks_for_news(view.event):
+                events.append(view.event)
+                if len(events) == limits.EARLIER_EVENTS_SHOWN:
+                    break
         return [
             EarlierEvent(
                 event.id,
                 TextOut(event.spec.title.default, dict(event.spec.title.values)),
                 event.spec.starts_local,
             )
-            for event in events[: limits.EARLIER_EVENTS_SHOWN]
+            for event in events
         ]

@@ -13,7 +13,8 @@ from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.jobs.system_commands import SystemCommands
-from veltrix.ports.paging import event_pages
+from veltrix.ports.event_query import EventQuery
+from veltrix.ports.paging import find_events
 from veltrix.ports.payment_books import KnownPayment
 from veltrix.ports.queries import Queries
 from veltrix.records.restores import Pause, RestoreStore
@@ -36,8 +37,9 @@ class SalesPauses:
         """Close all open events that the payment may be for. Raises `Problem` if the call must be retried."""
         if (restore := await self.restores.last()) is None:
             return
-        pages = event_pages(self.queries, organizer, limits.PAGE_MAX_ROWS)
-        events = [view.event async for page in pages for view in page]
+        # The order was made after the backup, so its event was not over then.
+        query = EventQuery(organizer, ends_after_ms=restore.backup_ms)
+        events = [view.event async for view in find_events(self.queries, query)]
         for event in possible_events(events, event_id, payment.title):
             if event.status is EventStatus.OPEN:
                 # Record the pause both before and after closing the event, so that it cannot be lost.

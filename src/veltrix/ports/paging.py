@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
@@ -11,6 +12,7 @@ from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
+from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.notification.notices import Deliveries, Delivery, NoticeFilter
 from veltrix.ports.queries import EventView, Filter, Queries
 
@@ -38,12 +40,28 @@ def rows_of(pages: AsyncIterator[list[_Row]]) -> AsyncIterator[_Row]:
     return (row async for page in pages for row in page)
 
 
-def event_pages(queries: Queries, organizer: str, size: int | None = None) -> AsyncIterator[list[EventView]]:
-    return read_pages(partial(queries.events, organizer), "", lambda view: view.event.id, size)
+def event_pages(queries: Queries, query: EventQuery, after: str = "") -> AsyncIterator[list[EventView]]:
+    read = partial(queries.events, query)
+    return read_pages(read, after, lambda view: view.event.id, limits.EVENTS_READ_AT_ONCE)
+
+
+def find_events(queries: Queries, query: EventQuery, after: str = "") -> AsyncIterator[EventView]:
+    return rows_of(event_pages(queries, query, after))
 
 
 def all_events(queries: Queries, organizer: str) -> AsyncIterator[EventView]:
-    return rows_of(event_pages(queries, organizer))
+    """Yield every event by id. The cost grows with the past, so this is for audits and full exports."""
+    return find_events(queries, EventQuery(organizer, order=EventOrder.ID))
+
+
+async def recent_events(queries: Queries, query: EventQuery, now_ms: int) -> list[EventView]:
+    """Return all matching events that are not over, and the last ones that have begun, the latest first."""
+    begun = replace(query, order=EventOrder.LATEST_START, starts_before_ms=now_ms)
+    views = {view.event.id: view for view in await queries.events(begun, "", limits.RECENT_EVENTS)}
+    views |= {
+        view.event.id: view async for view in find_events(queries, replace(query, ends_after_ms=now_ms))
+    }
+    return sorted(views.values(), key=lambda view: view.event.spec.starts_ms(), reverse=True)
 
 
 def registration_pages(

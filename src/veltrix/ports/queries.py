@@ -17,6 +17,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import SEATED, Entry, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import Slot
+from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import PartitionHead
 
 
@@ -140,12 +141,13 @@ class Queries(Protocol):
         """Return the organizers that have events, ordered by name."""
         ...
 
-    async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
-        """Return the organizer's events with an id greater than `after` ("" from the start), by id."""
+    async def events(self, query: EventQuery, after: str, limit: int, skip: int = 0) -> list[EventView]:
+        """Return the matching events that follow the event `after` ("" from the start), without the first
+        `skip`. That event need not match any longer, and may have been deleted."""
         ...
 
-    async def event_ids(self, organizer: str) -> list[str]:
-        """Return the sorted ids of an organizer's events; much faster than reading the events."""
+    async def count_events(self, query: EventQuery) -> int:
+        """Return the number of matching events, without reading them."""
         ...
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:

@@ -13,8 +13,8 @@ def test_events_of_every_organizer_are_read(run_in_process, monkeypatch, tmp_pat
         async def organizers(self, limit):
             return names[:limit]
 
-        async def events(self, organizer, after, limit):
-            queried.append(organizer)
+        async def events(self, query, after, limit):
+            queried.append(query.organizer)
             return []
 
     stores = nullcontext((None, Queries(), None, None))

@@ -4,4 +4,5 @@ The tests are imported from a shared suite. Cases that need no external server r
 tests/system.
 """
 
+from tests.support.conformance.suites.event_queries import *  # noqa: F403 - pytest collects these tests
 from tests.support.conformance.suites.queries import *  # noqa: F403 - pytest collects the tests from here

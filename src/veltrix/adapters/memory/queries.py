@@ -15,6 +15,7 @@ from collections.abc import AsyncGenerator, Iterator, Sequence
 
 import msgspec
 
+from veltrix.adapters.memory.event_selection import select_events
 from veltrix.adapters.memory.tables import Tables
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
@@ -28,6 +29,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.encoding.wire import encode_fact, encode_stored_spec
 from veltrix.ports.errors import Unavailable
+from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, EventRow, PartitionHead, ticket_row_status
 from veltrix.ports.queries import EventView, Filter, pool_views
 
@@ -66,21 +68,14 @@ class MemoryQueries:
         self._check_open()
         return sorted({row.event.organizer for row in self._tables.events.values()})[:limit]
 
-    async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
+    async def events(self, query: EventQuery, after: str, limit: int, skip: int = 0) -> list[EventView]:
         self._check_open()
-        events = [
-            row.event
-            for row in self._tables.events.values()
-            if row.event.organizer == organizer and row.event.id > after and not _is_deleted(row)
-        ]
-        return [self._view(event) for event in sorted(events, key=lambda event: event.id)[:limit]]
+        events = select_events(self._tables.events, query, after)
+        return [self._view(event) for event in events[skip : skip + limit]]
 
-    async def event_ids(self, organizer: str) -> list[str]:
+    async def count_events(self, query: EventQuery) -> int:
         self._check_open()
-        rows = self._tables.events.values()
-        return sorted(
-            row.event.id for row in rows if row.event.organizer == organizer and not _is_deleted(row)
-        )
+        return len(select_events(self._tables.events, query))
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
         self._check_open()

@@ -24,6 +24,7 @@ from veltrix.adapters.postgres.rows import (
     head_of,
 )
 from veltrix.adapters.postgres.server import Postgres
+from veltrix.adapters.sql.event_selection import EventSelection
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
@@ -31,6 +32,7 @@ from veltrix.domain.orders.registration import Entry, Registration, listed_draw_
 from veltrix.domain.outcomes import Decision
 from veltrix.encoding.wire import PENDING_DRAW, decode_fact
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
+from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead
 from veltrix.ports.queries import EventView, Filter, pool_views
 
@@ -210,18 +212,14 @@ class PostgresQueries:
         query = 'SELECT DISTINCT organizer COLLATE "C" FROM ledger.events ORDER BY 1 LIMIT $1'
         return [organizer for (organizer,) in await self._rows(query, limit)]
 
-    async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
-        query = (
-            f"{_VIEW} WHERE e.organizer = $1 AND e.id > $2 AND {_EVENT_NOT_DELETED} ORDER BY e.id LIMIT $3"
-        )
-        return [self._view(row) for row in await self._rows(query, organizer, after, limit)]
+    async def events(self, query: EventQuery, after: str, limit: int, skip: int = 0) -> list[EventView]:
+        selection = EventSelection(query, "ledger.events", "json_array_elements_text")
+        statement = selection.page(_VIEW, after, limit, skip)
+        return [self._view(row) for row in await self._rows(statement, *selection.values)]
 
-    async def event_ids(self, organizer: str) -> list[str]:
-        query = (
-            "SELECT e.id FROM ledger.events AS e WHERE e.organizer = $1 AND "
-            f"{_EVENT_NOT_DELETED} ORDER BY e.id"
-        )
-        return [event for (event,) in await self._rows(query, organizer)]
+    async def count_events(self, query: EventQuery) -> int:
+        selection = EventSelection(query, "ledger.events", "json_array_elements_text")
+        return int(await self._value(selection.count(), *selection.values))
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
         query = f"SELECT snapshot FROM ledger.registrations WHERE id = $1 AND ($2 OR {_NOT_DELETED})"

@@ -28,6 +28,7 @@ from typing import Any, Final
 from msgspec import UNSET
 
 from veltrix.adapters.sqlite.compression import compress_json
+from veltrix.adapters.sqlite.event_columns import DERIVE_EVENT_COLUMNS
 from veltrix.adapters.sqlite.schema import (
     encode_json,
     encode_json_into,
@@ -63,7 +64,7 @@ SELECT RAISE(ABORT, 'fault') WHERE NEW.head ->> 'fault' <> '';
 SELECT RAISE(ABORT, 'decided') WHERE NEW.head ->> 'repeats';
 """
 # `WHERE true` keeps SQLite from parsing the ON of ON CONFLICT as part of a join.
-_WRITE_EVENTS: Final = """
+_WRITE_EVENTS: Final = f"""
 INSERT INTO events (id, partition, organizer, slug, status, version, hash_key, created_ms, changed_ms,
                     ends_ms, starts_ms, remind_ms, reminded_ms, spec)
 SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7,
@@ -73,7 +74,9 @@ ON CONFLICT (id) DO UPDATE SET
     organizer = excluded.organizer, slug = excluded.slug, status = excluded.status,
     version = excluded.version, hash_key = excluded.hash_key, created_ms = excluded.created_ms,
     changed_ms = excluded.changed_ms, ends_ms = excluded.ends_ms, starts_ms = excluded.starts_ms,
-    remind_ms = excluded.remind_ms, reminded_ms = excluded.reminded_ms, spec = excluded.spec;
+    remind_ms = excluded.remind_ms, reminded_ms = excluded.reminded_ms, spec = excluded.spec,
+    derived_version = NULL;
+{DERIVE_EVENT_COLUMNS}
 INSERT INTO counters (event, next_seat, code_uses)
 SELECT value ->> 0, value ->> 1, CAST(value -> 2 AS BLOB) FROM json_each(NEW.head, '$.counters') WHERE true
 ON CONFLICT (event) DO UPDATE SET next_seat = excluded.next_seat, code_uses = excluded.code_uses;

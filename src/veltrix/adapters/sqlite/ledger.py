@@ -18,6 +18,7 @@ from veltrix.adapters.sqlite import commit as batches
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.database import Database, Synchronous, check_version
 from veltrix.adapters.sqlite.decision_index import by_people_query, index_statements
+from veltrix.adapters.sqlite.event_columns import prepare_event_columns
 from veltrix.adapters.sqlite.faults import error_text
 from veltrix.adapters.sqlite.key_filters import LedgerKeyFilters
 from veltrix.adapters.sqlite.load import first_decisions, load_batch, load_events
@@ -164,6 +165,7 @@ class SqliteLedger(SqliteQueries):
         self._key_filters = LedgerKeyFilters(self._blocks, self._unindexed)
         self._monotonic_origin_ms = clock.now_ms() - round(clock.monotonic_s() * 1000)
         if self._writer is not None:
+            prepare_event_columns(self._writer.connection)
             batches.prepare(self._writer.connection)
             # The clock may have been ahead when a hold was created, so cap its remaining time at its full
             # duration.

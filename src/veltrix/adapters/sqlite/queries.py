@@ -20,6 +20,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import closing
 from typing import Any, Final, TypeVar
 
+from veltrix.adapters.sql.event_selection import EventSelection
 from veltrix.adapters.sqlite.blocks import Blocks
 from veltrix.adapters.sqlite.compression import decompress_json
 from veltrix.adapters.sqlite.decision_index import UnindexedDecisions, by_commands_query, by_people_query
@@ -45,6 +46,7 @@ from veltrix.domain.orders.registration import Entry, Registration, listed_draw_
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.encoding.wire import PENDING_DRAW
+from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead, Term
 from veltrix.ports.queries import EventView, Filter, pool_views
 
@@ -56,6 +58,10 @@ SCAN_ROWS: Final = 500
 _EVENT_NOT_DELETED: Final = "e.status <> 'deleted'"
 _NOT_DELETED: Final = "status <> 'deleted'"
 _SELECT_EVENTS: Final = f"SELECT {EVENT_COLUMNS} FROM events e JOIN counters c ON c.event = e.id"
+_OPEN_EVENTS: Final = """
+SELECT id FROM events INDEXED BY events_by_end
+WHERE status IN ('open', 'closed') AND status <> 'closed' ORDER BY ends_ms, id LIMIT ?
+"""
 _PENDING_DRAWS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM events e INDEXED BY events_by_end CROSS JOIN counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND instr(e.spec, CAST('{PENDING_DRAW}' AS BLOB)) ORDER BY e.id
@@ -187,9 +193,7 @@ class SqliteQueries:
         return self._one_event(f"{_SELECT_EVENTS} WHERE e.id = ? AND {_EVENT_NOT_DELETED}", event)
 
     async def open_event_ids(self, limit: int) -> list[str]:
-        query = "SELECT id FROM events WHERE status = 'open' ORDER BY ends_ms, id LIMIT ?"
-        with self._snapshots.read() as connection:
-            return [event for (event,) in connection.execute(query, (limit,))]
+        return [event for (event,) in self._snapshots.rows(_OPEN_EVENTS, (limit,))]
 
     async def pending_draws(self) -> list[Event]:
         with self._snapshots.read() as connection:
@@ -205,19 +209,16 @@ class SqliteQueries:
         with self._snapshots.read() as connection:
             return [organizer for (organizer,) in connection.execute(query, (limit,))]
 
-    async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
-        query = (
-            f"{_SELECT_EVENTS} WHERE e.organizer = ? AND e.id > ? AND "
-            f"{_EVENT_NOT_DELETED} ORDER BY e.id LIMIT ?"
-        )
+    async def events(self, query: EventQuery, after: str, limit: int, skip: int = 0) -> list[EventView]:
+        selection = EventSelection(query, "events", "json_each")
+        statement = selection.page(_SELECT_EVENTS, after, limit, skip).replace("$", "?")
         with self._snapshots.read() as connection:
-            rows = connection.execute(query, (organizer, after, limit)).fetchall()
+            rows = connection.execute(statement, selection.values).fetchall()
             return [self._view(connection, row) for row in rows]
 
-    async def event_ids(self, organizer: str) -> list[str]:
-        query = f"SELECT e.id FROM events AS e WHERE e.organizer = ? AND {_EVENT_NOT_DELETED} ORDER BY e.id"
-        with self._snapshots.read() as connection:
-            return [event for (event,) in connection.execute(query, (organizer,))]
+    async def count_events(self, query: EventQuery) -> int:
+        selection = EventSelection(query, "events", "json_each")
+        return int(self._snapshots.rows(selection.count().replace("$", "?"), selection.values)[0][0])
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
         query = f"SELECT snapshot FROM registrations WHERE id = ? AND (? OR {_NOT_DELETED})"

@@ -5,16 +5,17 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import urlencode
 
+from veltrix.console.common.member_events import (
+    menu_events,
+)
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page
 from veltrix.organizers.audit_log import AuditPage
 from veltrix.ports.access import Scope
-from veltrix.schemas.events import EventPage
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _FILTERS: Final = ("by", "event", "operation")
 _PAGE_SIZE: Final = 50
-_EVENTS_MAX: Final = 500
 
 
 class AuditPages:
@@ -36,13 +37,15 @@ class AuditPages:
             )
         except Problem as error:
             problem = error
-        events = await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS_MAX)
+        events = await menu_events(
+            visitor, [filters.get("event", ""), *(change.event or "" for change in page.items)]
+        )
         return visitor.page(
             "changes.html",
             problem,
             changes=page.items,
             fields=filters,
-            events={event.id: event for event in events.items},
-            usual_zone=events.items[0].time_zone if events.items else "UTC",
+            events={event.id: event for event in events},
+            usual_zone=events[0].time_zone if events else "UTC",
             more=urlencode(filters | {"cursor": page.next_cursor}) if page.next_cursor else "",
         )

@@ -13,14 +13,18 @@ from typing import Any, Final
 from veltrix.console.access.member_operations import MemberOut, MemberPage, SignInLink
 from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import text_of
+from veltrix.console.common.member_events import (
+    menu_events,
+)
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.door.access import DoorLinkList
+from veltrix.events.visible_events import NO_SERIES
 from veltrix.organizers.api_keys import ApiKeyPage, NewApiKey
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Role
 from veltrix.ports.notification.accounts import MailState
-from veltrix.schemas.events import EventOut, EventPage
+from veltrix.schemas.events import EventOut
 from veltrix.series.schemas import SeriesPage
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -160,14 +164,7 @@ async def _event_choices(visitor: Visitor, chosen: list[str]) -> dict[str, str]:
     Every id in `chosen` is included, even an occurrence of a series or a deleted event. Otherwise its
     checkbox would be missing, and saving an empty selection would grant access to all events.
     """
-
-    events: list[EventOut] = []
-    cursor: str | None = ""
-    while cursor is not None:
-        page = await visitor.api.read(EventPage, "/v1/events", limit=200, cursor=cursor, series="none")
-        events += [event for event in page.items if event.status != "cancelled"]
-        cursor = page.next_cursor or None
-    events.sort(key=lambda event: event.start_time, reverse=True)
+    events = [event for event in await menu_events(visitor, series=NO_SERIES) if event.status != "cancelled"]
     all_series = (await visitor.api.read(SeriesPage, "/v1/series")).items
     choices = {series.id: text_of(series.title, visitor) for series in all_series}
     choices |= {event.id: text_of(event.title, visitor) for event in events}

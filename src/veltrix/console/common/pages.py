@@ -43,7 +43,7 @@ from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member
 from veltrix.ports.notification.accounts import MailState
-from veltrix.ports.system import Clock
+from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.updates import running_update
@@ -329,7 +329,7 @@ class ConsolePages:
 
     def __init__(
         self,
-        clock: Clock,
+        ports: Ports,
         settings: LiveSettings,
         random_bytes: RandomBytes,
         series_reader: SeriesReader,
@@ -347,9 +347,10 @@ class ConsolePages:
         """
         self.has_rules = has_rules
         self.settings = settings
-        self.clock = clock
+        self.clock = ports.clock
         self.random_bytes = random_bytes
         self.brandings = brandings
+        self.queries = ports.queries
         self.series_reader = series_reader
         self.mail_states = mail_states
         self.jobs = jobs

@@ -7,9 +7,14 @@ from __future__ import annotations
 
 from base64 import b64decode
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import NamedTuple
 
 from veltrix.console.common.events import text_of
+from veltrix.console.common.member_events import (
+    member_query,
+    read_events,
+)
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
@@ -17,7 +22,8 @@ from veltrix.domain.seats.hall import Hall, parse_hall
 from veltrix.events.seat_availability import SpotsOut
 from veltrix.formatting.seat_labels import reserved_seats_label
 from veltrix.organizers.privacy.export_schemas import KeptSeat
-from veltrix.schemas.events import EventOut, EventPage
+from veltrix.ports.event_query import EventOrder, EventTrait
+from veltrix.schemas.events import EventOut
 from veltrix.schemas.registration_responses import SeatOut
 
 
@@ -58,18 +64,12 @@ class SavedHall(NamedTuple):
 
 
 async def saved_halls(visitor: Visitor) -> list[SavedHall]:
-    """Return the organizer's distinct seating plans, each labelled with the last listed event that uses
-    it.
-    """
-    halls = dict[str, SavedHall]()
-    cursor = ""
-    while True:
-        page = await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS, cursor=cursor)
-        for event in page.items:
-            if event.hall:
-                label = (
-                    f"{text_of(event.title, visitor)} · {visitor.fmt.day(event.starts_at, event.time_zone)}"
-                )
-                halls[event.hall] = SavedHall(event.id, label, event.hall)
-        if not (cursor := page.next_cursor or ""):
-            return [*halls.values()]
+    """Return the organizer's distinct seating plans, each labelled with an event that uses it."""
+    query = replace(await member_query(visitor), having=EventTrait.SEATING_PLAN, distinct=True)
+    halls = []
+    for event in await read_events(
+        visitor, replace(query, order=EventOrder.LATEST_START), limits.PAGE_MAX_ROWS
+    ):
+        label = f"{text_of(event.title, visitor)} · {visitor.fmt.day(event.starts_at, event.time_zone)}"
+        halls.append(SavedHall(event.id, label, event.hall or ""))
+    return halls

@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import combinations
 from math import ceil
@@ -23,6 +24,10 @@ from markupsafe import Markup
 from veltrix.console.common.event_days import split_into_days
 from veltrix.console.common.events import localize_text
 from veltrix.console.common.forms import CURRENCIES, unique_key
+from veltrix.console.common.member_events import (
+    member_query,
+    read_events,
+)
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.seats import SavedHall, saved_halls
 from veltrix.console.creation.event_kinds import EVENT_KINDS, ONE_EVENT, Blueprint, KindForm, date_fields
@@ -39,7 +44,7 @@ from veltrix.domain import limits
 from veltrix.domain.validation.event import is_time_zone
 from veltrix.organizers.drafts import DraftOut
 from veltrix.ports.access import Scope
-from veltrix.schemas.events import EventPage
+from veltrix.ports.event_query import EventOrder, EventTrait
 from veltrix.series.schemas import SeriesOut
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -347,7 +352,9 @@ async def _default_fields(visitor: Visitor) -> Fields:
 
     Currency, VAT and payment methods are copied from the newest event that sets them.
     """
-    events = (await visitor.api.read(EventPage, "/v1/events", limit=200)).items[::-1]
+    newest = replace(await member_query(visitor), order=EventOrder.LAST_CREATED)
+    events = await read_events(visitor, newest, limits.RECENT_EVENTS)
+    events += await read_events(visitor, replace(newest, having=EventTrait.BANK_ACCOUNT), 1)
     fields = {"time_zone": "Europe/Berlin", "currency": "EUR"}
     fields["account_holder"] = visitor.request.branding.name
     for event in events:

@@ -6,8 +6,8 @@ too, but are not listed separately. An occurrence has no `event` id until its ev
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from datetime import datetime, timedelta
+from dataclasses import dataclass, replace
+from datetime import datetime
 from typing import Final
 from urllib.parse import urlencode
 from zoneinfo import ZoneInfo
@@ -16,30 +16,35 @@ import msgspec
 
 from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.events import is_paid, text_of
+from veltrix.console.common.member_events import (
+    listed_event,
+    member_query,
+    read_events,
+)
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page
 from veltrix.console.common.sale_status import Occupancy, occupancy_of
 from veltrix.console.event.tasks import task_line
 from veltrix.domain import limits
+from veltrix.domain.events.event import EventSpec, EventStatus
+from veltrix.events.visible_events import NO_SERIES
 from veltrix.formatting.name_matching import fold_name
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.kit.parts import Badge, Link
 from veltrix.organizers.drafts import DraftList
 from veltrix.ports.access import Scope
+from veltrix.ports.event_query import FINISHED, UPCOMING, EventOrder, EventQuery
+from veltrix.ports.paging import find_events
 from veltrix.registrations.summaries import EventSummary
-from veltrix.schemas.events import EventOut, EventPage, Seats
+from veltrix.schemas.events import EventOut, Seats
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
 from veltrix.series.schemas import SeriesDatePage, SeriesOut, SeriesPage, recurrence_of
 from veltrix.tasks.kinds import TaskKind
 from veltrix.tasks.operations import OpenTasks, SearchResult
-from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_FILTERS: Final = ("coming", "drafts", "past", "archived")
 _OMITTED_TASK_KINDS: Final = (TaskKind.MAIL_NOT_SET_UP, TaskKind.MAIL_FAILING)
 """The tasks that the list omits, because every page already shows a warning about them."""
-_LOOKBACK_DAYS: Final = 100
-"""How many days `earlier_dates` looks back."""
 _NEXT_DATES: Final = 5
 """How many upcoming occurrences are read to describe a series."""
 _REVENUE_BUDGET_S: Final = 0.5
@@ -74,6 +79,42 @@ class EventListCard:
     """The text beside the occupancy: the revenue, the waitlist length or the number of occurrences."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Group:
+    """The events and series under one of the list's filters, and their combined number."""
+
+    query: EventQuery
+    series: list[ListedSeries]
+    size: int
+
+    async def entries(self, visitor: Visitor, start: int, end: int) -> list[EventOrSeries]:
+        if start >= self.size:
+            return []
+        # Even if all series come first, the skipped events lie before `start`.
+        skip = max(0, start - len(self.series))
+        events = await read_events(visitor, self.query, end - skip, skip)
+        return self._in_order([*events, *self.series])[start - skip : end - skip]
+
+    async def search(self, visitor: Visitor, words: list[str]) -> list[EventOrSeries]:
+        events = [
+            listed_event(view)
+            async for view in find_events(visitor.console.queries, self.query)
+            if _matches(_searched_texts(view.event.spec), words)
+        ]
+        matching_series = [
+            series
+            for series in self.series
+            if _matches([*series.title.values.values(), series.start_time[:10]], words)
+        ]
+        return self._in_order([*events, *matching_series])
+
+    def _in_order(self, entries: list[EventOrSeries]) -> list[EventOrSeries]:
+        latest_first = self.query.order is EventOrder.LATEST_START
+        return sorted(
+            entries, key=lambda entry: datetime.fromisoformat(entry.start_time), reverse=latest_first
+        )
+
+
 class EventListPages:
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
@@ -82,25 +123,24 @@ class EventListPages:
     async def list_events(self, visitor: Visitor) -> HttpResponse:
         """List one page of the events under a filter. A search ignores the filter."""
         query = visitor.query
-        events_by_filter = await _group_by_filter(visitor)
+        groups = await _group_by_filter(visitor)
         search = query.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]
         search_words = fold_name(search).split()
         active_filter = query.get("show", "")
-        if active_filter not in _FILTERS:
-            active_filter = next((name for name in _FILTERS if events_by_filter[name]), "coming")
-        events = events_by_filter[active_filter]
-        if search_words:
-            events = [
-                event
-                for name in _FILTERS
-                for event in events_by_filter[name]
-                if _matches(event, search_words)
-            ]
+        if active_filter not in groups:
+            active_filter = next((name for name, group in groups.items() if group.size), "coming")
         page_number = whole_number(query.get("page", "")) or 1
         page_end = page_number * limits.EVENTS_SHOWN
-        cards, is_revenue_complete = await self._cards(
-            visitor, events[page_end - limits.EVENTS_SHOWN : page_end]
-        )
+        page_start = page_end - limits.EVENTS_SHOWN
+        if search_words:
+            matches = [
+                entry for group in groups.values() for entry in await group.search(visitor, search_words)
+            ]
+            events, total = matches[page_start:page_end], len(matches)
+        else:
+            events = await groups[active_filter].entries(visitor, page_start, page_end)
+            total = groups[active_filter].size
+        cards, is_revenue_complete = await self._cards(visitor, events)
         # A member who is restricted to certain events (`member.events`) cannot create others.
         may_create = visitor.api.may(Scope.WRITE) and not visitor.member.events
         shows_saved_forms = may_create and not search_words and page_number == 1
@@ -120,19 +160,19 @@ class EventListPages:
             found=search_result,
             filters=[
                 Link(
-                    f"{visitor.text['events'][name]} {len(group)}",
+                    f"{visitor.text['events'][name]} {group.size}",
                     f"/console?show={name}",
                     current=name == active_filter and not search_words,
                 )
-                for name, group in events_by_filter.items()
-                if group or name == "coming"
+                for name, group in groups.items()
+                if group.size or name == "coming"
             ],
-            has_events=any(events_by_filter.values()),
+            has_events=any(group.size for group in groups.values()),
             may_create=may_create,
             cards=cards,
             counted=is_revenue_complete and tasks.complete,
             search=search,
-            next_page=f"{page_url_prefix}{page_number + 1}" if len(events) > page_end else "",
+            next_page=f"{page_url_prefix}{page_number + 1}" if total > page_end else "",
             previous_page=f"{page_url_prefix}{page_number - 1}" if page_number > 1 else "",
             # Half-completed forms for new events. Unlike draft events, these are not events yet.
             unfinished=(await visitor.api.read(DraftList, "/v1/drafts")).items if shows_saved_forms else [],
@@ -229,54 +269,20 @@ async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
     )
 
 
-async def _group_by_filter(visitor: Visitor) -> dict[str, list[EventOrSeries]]:
-    groups: dict[str, list[EventOrSeries]] = {name: [] for name in _FILTERS}
-    listed: list[EventOrSeries] = [*await all_events(visitor), *await all_series(visitor)]
-    for event in sorted(listed, key=lambda event: datetime.fromisoformat(event.start_time)):
-        name = {"draft": "drafts", "ended": "past", "cancelled": "past"}.get(event.status, "coming")
-        groups["archived" if isinstance(event, EventOut) and event.archived else name].append(event)
-    groups["past"].reverse()
+async def _group_by_filter(visitor: Visitor) -> dict[str, _Group]:
+    standalone = replace(await member_query(visitor, NO_SERIES), archived=False)
+    queries = {
+        "coming": replace(standalone, statuses=UPCOMING),
+        "drafts": replace(standalone, statuses=[EventStatus.DRAFT]),
+        "past": replace(standalone, statuses=FINISHED, order=EventOrder.LATEST_START),
+        "archived": replace(standalone, archived=True),
+    }
+    listed_series = await all_series(visitor)
+    groups = {}
+    for name, query in queries.items():
+        series = [entry for entry in listed_series if entry.status in query.statuses and not query.archived]
+        groups[name] = _Group(query, series, len(series) + await visitor.console.queries.count_events(query))
     return groups
-
-
-async def all_events(visitor: Visitor) -> list[EventOut]:
-    """Return the member's events outside series by start time, with ended and cancelled ones last."""
-    events: list[EventOut] = []
-    cursor: str | None = None
-    while visitor.api.may(Scope.READ):
-        page = await visitor.api.read(
-            EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS, cursor=cursor, series="none"
-        )
-        events += page.items
-        if not (cursor := page.next_cursor):
-            break
-    return sorted(events, key=lambda event: (event.status in ("ended", "cancelled"), event.start_time))
-
-
-async def earlier_dates(visitor: Visitor, event: EventOut) -> list[EventOut]:
-    """Return the latest earlier occurrences of the event's series, for comparing sales on its overview.
-
-    The list is empty if the event has no series, or if the member may not access the series.
-    """
-    if not event.series:
-        return []
-    starts = datetime.fromisoformat(event.starts_at)
-    path = f"/v1/series/{event.series}/dates"
-    earliest = starts - timedelta(days=_LOOKBACK_DAYS)
-    day_range = {"from": f"{earliest:%Y-%m-%d}", "to": f"{starts - timedelta(days=1):%Y-%m-%d}"}
-    try:
-        occurrences = (await visitor.api.read(SeriesDatePage, path, **day_range, limit=200)).items
-    except Problem as problem:
-        if problem.code != "unknown_series":
-            raise
-        return []
-    ids = [
-        occurrence.event
-        for occurrence in occurrences
-        if occurrence.event and occurrence.status != "cancelled"
-    ]
-    latest = ids[-limits.COMPARED_EVENTS_MAX :]
-    return [await visitor.api.read(EventOut, f"/v1/events/{event_id}") for event_id in latest]
 
 
 async def all_series(visitor: Visitor) -> list[ListedSeries]:
@@ -293,10 +299,12 @@ def _start_of(series: SeriesOut) -> str:
     return local.replace(tzinfo=ZoneInfo(series.time_zone)).isoformat()
 
 
-def _matches(event: EventOrSeries, words: list[str]) -> bool:
-    """Whether each search word is a prefix of a word in the event's title, venue, slug or date."""
-    texts = [*event.title.values.values(), event.start_time[:10]]
-    if isinstance(event, EventOut):
-        texts += [event.slug, *(event.venue.values.values() if event.venue else ())]
+def _searched_texts(spec: EventSpec) -> list[str]:
+    venues = spec.venue.values.values() if spec.venue else ()
+    return [*spec.title.values.values(), spec.starts_local[:10], spec.slug, *venues]
+
+
+def _matches(texts: list[str], words: list[str]) -> bool:
+    """Whether each search word is a prefix of a word in the texts."""
     event_words = fold_name(" ".join(texts)).split()
     return all(any(text.startswith(word) for text in event_words) for word in words)

@@ -33,13 +33,12 @@ from veltrix.console.common.pages import (
 from veltrix.console.common.sale_status import Occupancy, occupancy_of
 from veltrix.console.common.ticket_types import SteppedTicketType, is_over, seat_limit, ticket_types
 from veltrix.console.event.checklist import checklist_of
+from veltrix.console.event.comparable_events import comparable_events
 from veltrix.console.event.draw import draw_card
-from veltrix.console.event.event_list import all_events, earlier_dates
 from veltrix.console.event.reports import short_answers
-from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, comparable_events, curve_of
+from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, curve_of
 from veltrix.console.event.tasks import event_task_lines
 from veltrix.console.people.invitations import read_invitations
-from veltrix.domain import limits
 from veltrix.domain.rescheduling import has_just_ended
 from veltrix.domain.rules_versions import Fix
 from veltrix.formatting.name_matching import fold_name
@@ -176,8 +175,7 @@ class OverviewPages:
         (seats, occupancy), totals = await _seats(visitor, event), await self._totals(visitor, event)
         domain_event = (await self._event_cache.latest(event.id)).event
         sales_curve = curve_of(event, totals.hours if totals else [])
-        other_events = [*await all_events(visitor), *await earlier_dates(visitor, event)]
-        comparable = comparable_events(event, other_events, limits.COMPARED_EVENTS_MAX)
+        comparable = await comparable_events(visitor, event)
         compared = _comparison_event(visitor, event, comparable)
         same_hour_yesterday = visitor.fmt.now_ms // HOUR_MS - _HOURS_PER_DAY
         response = visitor.page(

@@ -6,9 +6,8 @@ from typing import Final
 
 from veltrix.console.common.events import read_event, text_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.event.event_list import all_events, earlier_dates
+from veltrix.console.event.comparable_events import comparable_events
 from veltrix.console.event.plan_view import PredictionPresenter
-from veltrix.console.event.sales_chart import comparable_events
 from veltrix.domain import limits
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.ports.access import Scope
@@ -76,10 +75,9 @@ async def _arrival_options(visitor: Visitor, event: EventOut) -> list[tuple[str,
     event.
     """
     words = visitor.text["plan"]
-    others = [*await all_events(visitor), *await earlier_dates(visitor, event)]
     arrivals = [("0", words["at_once"])]
     arrivals += [(str(minutes * 60), words["within"].format(count=minutes)) for minutes in _WITHIN_MINUTES]
-    for earlier in comparable_events(event, others, limits.COMPARED_EVENTS_MAX):
+    for earlier in await comparable_events(visitor, event):
         day = visitor.fmt.day(earlier.start_time, earlier.time_zone)
         arrivals.append((earlier.id, words["like"].format(event=text_of(earlier.title, visitor), day=day)))
     return arrivals

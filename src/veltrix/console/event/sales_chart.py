@@ -129,12 +129,5 @@ def round_scale(highest: int) -> list[int]:
     return list(range(top, -1, -step))
 
 
-def comparable_events(event: EventOut, events: Sequence[EventOut], limit: int) -> list[EventOut]:
-    """The events that this one can be compared with: earlier ones that were opened, the latest first."""
-    starts_ms = _ms(event.start_time)
-    earlier = [other for other in events if _ms(other.start_time) < starts_ms and other.status != "draft"]
-    return sorted(earlier, key=lambda other: _ms(other.start_time), reverse=True)[:limit]
-
-
 def _ms(time: str) -> int:
     return round(datetime.fromisoformat(time).timestamp() * 1000)

@@ -17,11 +17,13 @@ import msgspec
 
 from veltrix.console.common.events import text_of
 from veltrix.console.common.invoice_details import document_words, invoice_details
+from veltrix.console.common.member_events import (
+    current_events,
+)
 from veltrix.console.common.origins import origin_of, with_origin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.money.books import start_accounting_export
 from veltrix.console.money.views import country_options
-from veltrix.domain import limits
 from veltrix.formatting.postal_addresses import needs_postcode
 from veltrix.invoices.content import Profile
 from veltrix.invoices.issuer import InvoiceDetails
@@ -29,7 +31,7 @@ from veltrix.invoices.profiles import FRENCH_VAT_PERCENTS, missing_for
 from veltrix.organizers.branding import BrandingOut
 from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
-from veltrix.schemas.events import CategoryOut, EventPage
+from veltrix.schemas.events import CategoryOut
 from veltrix.schemas.vat_ids import parse_vat_id
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpResponse
@@ -270,8 +272,8 @@ async def _find_ticket_type(
 
     Only events with one of the given statuses are searched.
     """
-    for event in (await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS)).items:
-        for ticket_type in event.categories if event.status in statuses else ():
+    for event in await current_events(visitor, *statuses):
+        for ticket_type in event.categories:
             if ticket_type.price.amount_minor and predicate(ticket_type):
                 return f"{text_of(ticket_type.title, visitor)}, {text_of(event.title, visitor)}"
     return ""

@@ -17,6 +17,9 @@ import msgspec
 
 from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import is_paid, text_of
+from veltrix.console.common.member_events import (
+    current_events,
+)
 from veltrix.console.common.origins import origin_of, with_origin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.provider_limits import refused_price_text
@@ -25,7 +28,7 @@ from veltrix.kit.parts import Link, Notice
 from veltrix.payments.online.accounts import AccountOut
 from veltrix.payments.online.check.operations import AccountCheckOut
 from veltrix.ports.access import Scope
-from veltrix.schemas.events import EventOut, EventPage
+from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
@@ -34,7 +37,6 @@ _ACCOUNT: Final = "/v1/payment-account"
 _CHECK: Final = f"{_ACCOUNT}/check"
 _TEST_KEY: Final = re.compile(r"(?:[sr]k_)?test_")
 """Matches the start of a test key: `sk_test_` or `rk_test_` at Stripe, and `test_` at Mollie."""
-_EVENTS_SEARCHED: Final = 200
 METHODS: Final = {
     "stripe": ("card", "paypal", "link", "ideal", "bancontact", "eps", "twint", "klarna"),
     "mollie": ("creditcard", "paypal", "ideal", "bancontact", "eps", "twint", "applepay"),
@@ -224,11 +226,11 @@ async def _refused_prices(visitor: Visitor, provider: str) -> list[Notice]:
 
 
 async def _events_with_online_payment(visitor: Visitor, *statuses: str) -> list[EventOut]:
-    """Return the newest events with these statuses that take online payments."""
+    """Return the events with these statuses that take online payments."""
     return [
         event
-        for event in (await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS_SEARCHED)).items
-        if event.status in statuses and event.payment and event.payment.online and is_paid(event)
+        for event in await current_events(visitor, *statuses)
+        if event.payment and event.payment.online and is_paid(event)
     ]
 
 

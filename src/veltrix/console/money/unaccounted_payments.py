@@ -99,7 +99,7 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
 
 async def _assign_dialog(visitor: Visitor, payment: UnaccountedOut, problem: Problem | None) -> HttpResponse:
     """Render the dialog in which the member searches for the order to assign a payment to."""
-    events = await paid_events(visitor)
+    events = await paid_events(visitor, visitor.query.get("event"), payment.event)
     query = visitor.query
     search_text = query.get("find", payment.email or payment.name or "").strip()
     ids = [event.id for event in events]

@@ -93,7 +93,11 @@ async def _assign_dialog(
     visitor: Visitor, question: PaymentQuestion, params: Fields, problem: Problem | None
 ) -> HttpResponse:
     event = await event_in_path(visitor)
-    events = [event] if event else await paid_events(visitor)
+    events = (
+        [event]
+        if event
+        else await paid_events(visitor, params.get("event"), question.event.id if question.event else None)
+    )
     ids = [other.id for other in events]
     preferred_ids = (params.get("event"), question.event and question.event.id, *ids)
     search_event_id = next((event_id for event_id in preferred_ids if event_id and event_id in ids), "")

@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.console.common.events import read_event, text_of
+from veltrix.console.common.member_events import (
+    menu_events,
+)
 from veltrix.console.common.pages import Visitor
-from veltrix.domain import limits
 from veltrix.schemas.countries import country_names
-from veltrix.schemas.events import EventOut, EventPage
+from veltrix.schemas.events import EventOut
 from veltrix.web.problems import OtherEvent, Problem
 
 FINANCES_PAGE: Final = "/console/finances"
@@ -41,15 +43,10 @@ def fault_texts(visitor: Visitor, problem: Problem | None) -> list[str]:
     return list(visitor.faults(problem).values())
 
 
-async def paid_events(visitor: Visitor) -> list[EventOut]:
-    """The member's events that take payments, the latest first."""
-    events = list[EventOut]()
-    cursor = ""
-    while True:
-        page = await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS, cursor=cursor)
-        events += [event for event in page.items if event.payment and event.status != "draft"]
-        if not (cursor := page.next_cursor or ""):
-            return sorted(events, key=lambda event: event.start_time, reverse=True)
+async def paid_events(visitor: Visitor, *named: str | None) -> list[EventOut]:
+    """The member's coming, recent and `named` events that take payments, the latest first."""
+    events = await menu_events(visitor, [*filter(None, named)])
+    return [event for event in events if event.payment and event.status != "draft"]
 
 
 def event_options(visitor: Visitor, events: list[EventOut]) -> list[tuple[str, str]]:

@@ -6,6 +6,9 @@ from typing import Final
 
 import msgspec
 
+from veltrix.console.common.member_events import (
+    current_events,
+)
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -14,7 +17,8 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
-from veltrix.console.event.event_list import all_events, all_series
+from veltrix.console.event.event_list import all_series
+from veltrix.events.visible_events import NO_SERIES
 from veltrix.organizers.websites import Website
 from veltrix.ports.access import Scope
 from veltrix.schemas.payment_methods import TextOut
@@ -83,7 +87,8 @@ def _sites_dialog(visitor: Visitor, fields: Fields, problem: Problem | None = No
 
 
 async def _public_offers(visitor: Visitor) -> list[_Offer]:
-    listed = msgspec.to_builtins([*await all_events(visitor), *await all_series(visitor)])
+    events = await current_events(visitor, "open", "closed", series=NO_SERIES)
+    listed = msgspec.to_builtins([*events, *await all_series(visitor)])
     return [offer for offer in msgspec.convert(listed, list[_Offer]) if offer.status in ("open", "closed")]
 
 

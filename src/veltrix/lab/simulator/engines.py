@@ -28,6 +28,7 @@ from veltrix.lab.simulator.log import LogEngine
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.lab.simulator.network import CALL_TIMEOUT_S, Network, Server
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
+from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import Appended, LogIdentity, LogRecord, Record
 from veltrix.ports.notification.notices import ClaimedNotice, ConcurrencyLimits
@@ -248,17 +249,15 @@ class SimLedger:
         """Return an event by its slug."""
         return await self._read(lambda ledger: ledger.event_by_slug(organizer, slug))
 
-    async def event_ids(self, organizer: str) -> list[str]:
-        """Return the ids of all events."""
-        return await self._read(lambda ledger: ledger.event_ids(organizer))
-
     async def organizers(self, limit: int) -> list[str]:
         """Return the organizers that have events."""
         return await self._read(lambda ledger: ledger.organizers(limit))
 
-    async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
-        """Return a page of events."""
-        return await self._read(lambda ledger: ledger.events(organizer, after, limit))
+    async def events(self, query: EventQuery, after: str, limit: int, skip: int = 0) -> list[EventView]:
+        return await self._read(lambda ledger: ledger.events(query, after, limit, skip))
+
+    async def count_events(self, query: EventQuery) -> int:
+        return await self._read(lambda ledger: ledger.count_events(query))
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Any:
         return await self._read(lambda ledger: ledger.registration(registration, deleted=deleted))

@@ -17,7 +17,7 @@ from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring.precautions import event_item, submit
 from veltrix.payments.online.unaccounted import UnaccountedKind, UnaccountedState, UnaccountedStore
 from veltrix.payments.sales_pauses import possible_events
-from veltrix.ports.paging import event_pages
+from veltrix.ports.paging import all_events
 from veltrix.records.restores import Pause, RestoreStore
 
 if TYPE_CHECKING:
@@ -43,8 +43,7 @@ async def pause_events(session: RestoreSession, *, all_sales: bool) -> None:
     for organizer in await queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
         # Create the console task that tells the organizer which period was lost.
         await restores.announce(organizer, restore)
-        pages = event_pages(queries, organizer, limits.PAGE_MAX_ROWS)
-        events = [view.event async for page in pages for view in page]
+        events = [view.event async for view in all_events(queries, organizer)]
         try:
             affected = await _events_with_unknown_payments(foundation.stores.unaccounted, organizer, events)
         except DecryptionError:  # the master key was lost, and `open_items` reports it

@@ -38,6 +38,7 @@ from veltrix.payments.bank.unmatched_payments import (
     deduplicate_by_payment,
 )
 from veltrix.ports.errors import Unavailable
+from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.paging import event_pages, registration_pages
 from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.records.restores import Restore, RestoreStore
@@ -289,5 +290,5 @@ async def _awaiting_transfer(queries: Queries, event: Event) -> AsyncIterator[li
 
 async def event_batches(queries: Queries) -> AsyncIterator[list[EventView]]:
     for organizer in await queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
-        async for page in event_pages(queries, organizer, _BATCH_SIZE):
+        async for page in event_pages(queries, EventQuery(organizer, order=EventOrder.ID)):
             yield page

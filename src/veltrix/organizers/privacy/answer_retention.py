@@ -41,7 +41,8 @@ from veltrix.organizers.privacy.key_rotation import KeyRotation
 from veltrix.organizers.privacy.stored_payloads import stored_payloads
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
-from veltrix.ports.paging import all_events, all_registrations
+from veltrix.ports.event_query import EventQuery
+from veltrix.ports.paging import all_registrations, find_events
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.notes import NoteStore
@@ -122,6 +123,8 @@ class AnswerRetention:
         self._delete_invitations = delete_invitations
         self._commands = system_commands
         self._completed = RecordStore(ports.documents, signer, ports.entropy, "answers-deleted", int)
+        self._done_until_ms = 0
+        """The answers that became due before this time are known to be deleted."""
         self.job_kind = JobKind(KIND, AnswerDeletionParams, AnswerDeletionProgress, self.step)
 
     async def run(self) -> None:
@@ -136,21 +139,26 @@ class AnswerRetention:
     async def start_due_jobs(self) -> None:
         """Start a job for each due event: at most one for each event and day, across all processes."""
         now_ms = self._ports.clock.now_ms()
-        async for event in self._all_events():
-            due_ms = answers_expire_ms(event)
-            if due_ms is None or due_ms > now_ms or await self._completed.get(event.organizer, event.id):
+        is_done = True
+        async for event in self._due_events(now_ms):
+            if await self._completed.get(event.organizer, event.id):
                 continue
+            is_done = False
             # Jobs are started with an API key, so this system job gets a synthetic one.
             key = ApiKey(KIND, event.organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=now_ms)
             daily_key = f"{event.id} {now_ms // limits.DAY_MS}"
             await self._jobs.start(
                 key, self.job_kind, AnswerDeletionParams(), event=event.id, dedup_key=daily_key
             )
+        if is_done:
+            # The overlap covers a change that is committed later than its time in the log.
+            self._done_until_ms = now_ms - limits.DAY_MS
 
-    async def _all_events(self) -> AsyncIterator[Event]:
+    async def _due_events(self, now_ms: int) -> AsyncIterator[Event]:
         queries = self._ports.queries
         for organizer in await queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
-            async for view in all_events(queries, organizer):
+            query = EventQuery(organizer, answers_due_ms=(self._done_until_ms, now_ms))
+            async for view in find_events(queries, query):
                 yield view.event
 
     async def step(self, context: _Context) -> int | None:

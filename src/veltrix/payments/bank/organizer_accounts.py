@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from math import inf
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
-from veltrix.ports.paging import all_events
+from veltrix.ports.event_query import EventQuery, EventTrait
+from veltrix.ports.paging import find_events
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
@@ -18,7 +20,7 @@ def organizer_iban(event: Event) -> str:
 
 
 class OrganizerAccounts:
-    """A cache of each organizer's IBANs. Attendees' pages need them, and loading them reads all events."""
+    """A cache of each organizer's IBANs, which attendees' pages need."""
 
     def __init__(self, queries: Queries, clock: Clock) -> None:
         self._queries = queries
@@ -30,13 +32,14 @@ class OrganizerAccounts:
 
         Those of other events are cached for `limits.OWN_ACCOUNTS_FRESH_S`.
         """
-        until_s, ibans = self._cache.get(event.organizer, (0.0, frozenset[str]()))
-        if not ibans or until_s <= self._clock.monotonic_s():
+        until_s, ibans = self._cache.get(event.organizer, (-inf, frozenset[str]()))
+        if until_s <= self._clock.monotonic_s():
             ibans = await self.refresh(event.organizer)
         return ibans | {organizer_iban(event)}
 
     async def refresh(self, organizer: str) -> frozenset[str]:
-        ibans = frozenset([organizer_iban(view.event) async for view in all_events(self._queries, organizer)])
+        query = EventQuery(organizer, having=EventTrait.BANK_ACCOUNT, distinct=True)
+        ibans = frozenset([organizer_iban(view.event) async for view in find_events(self._queries, query)])
         self._cache[organizer] = self._clock.monotonic_s() + limits.OWN_ACCOUNTS_FRESH_S, ibans
         self._cache.move_to_end(organizer)
         if len(self._cache) > limits.OWN_ACCOUNTS_CACHED_MAX:

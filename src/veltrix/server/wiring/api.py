@@ -345,7 +345,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
 
 def _door(base: Foundation, features: Features) -> list[object]:
     return [
-        CheckInOperations(base.ports.queries, base.links, base.submitter),
+        CheckInOperations(base.ports.queries, base.ports.clock, base.links, base.submitter),
         features.door_lists,
         WalkInOperations(base.ports.queries, base.settings, base.submitter, features.door_access),
         DoorSaleOperations(

@@ -231,7 +231,7 @@ def _console_pages(base: Foundation, sign_ins: SignIns, jobs: JobRunner) -> Cons
         )
 
     return ConsolePages(
-        base.ports.clock,
+        base.ports,
         base.settings,
         base.submitter.random_bytes,
         base.stores.series,

@@ -26,7 +26,8 @@ from veltrix.formatting.markdown import markdown_to_text
 from veltrix.formatting.schedules import describe_days
 from veltrix.organizers.websites import WebsiteOperations
 from veltrix.ports.branding import Branding
-from veltrix.ports.paging import event_pages
+from veltrix.ports.event_query import EventQuery
+from veltrix.ports.paging import find_events
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
@@ -101,7 +102,11 @@ class PublicEventListPages:
         # During a database outage, these caches serve the last values that they loaded.
         fresh_s, size = limits.EVENT_LIST_FRESH_S, limits.EVENTS_PRELOADED_MAX
         self._standalone_events = FallbackCache(self._load_standalone_events, clock, fresh_s, size)
-        self._public_events = FallbackCache(self._load_public_events, clock, fresh_s, limits.PAGES_CACHED)
+        self._has_public_events = FallbackCache(
+            self._load_has_public_events, clock, fresh_s, limits.PAGES_CACHED
+        )
+        load_for_feed = partial(self._load_standalone_events, past_days=limits.LISTED_PAST_DAYS)
+        self._feed_events = FallbackCache(load_for_feed, clock, fresh_s, size)
         self._all_series = FallbackCache(series.store.list_all, clock, fresh_s, size)
         self._organizers = FallbackCache(queries.organizers, clock, fresh_s, max_entries=1)
 
@@ -134,10 +139,10 @@ class PublicEventListPages:
         )
 
     async def _render_list(self, request: HttpRequest, organizer: str) -> RenderedPage:
-        views = await self._listed_events(organizer, standalone_only=True)
+        views = await self._listed_events(organizer)
         series_rows = await self._series_rows(request, organizer)
         if not views and not series_rows:
-            await self._listed_events(organizer)  # raises if the organizer has no public event
+            await self._require_public_event(organizer)
         upcoming = [view for view in views if view.event.spec.ends_ms() > self._clock.now_ms()]
         rows = [self._series_card(request, series_row) for series_row in series_rows]
         for index, view in enumerate(upcoming):
@@ -211,14 +216,9 @@ class PublicEventListPages:
         now_ms = self._clock.now_ms()
         organizers = []
         for organizer in candidates:
-            try:
-                has_upcoming = bool(await self._series_rows(request, organizer)) or any(
-                    view.event.spec.ends_ms() > now_ms
-                    for view in await self._listed_events(organizer, standalone_only=True)
-                )
-            except Problem:  # only drafts, and events that were cancelled
-                continue
-            if has_upcoming:
+            if await self._series_rows(request, organizer) or any(
+                view.event.spec.ends_ms() > now_ms for view in await self._listed_events(organizer)
+            ):
                 name = (await self._brandings.find(organizer, "")).name
                 organizers.append((organizer, name or organizer))
         return RenderedPage(self._pages.page(request, "start.html", version=version, organizers=organizers))
@@ -230,13 +230,13 @@ class PublicEventListPages:
         organizer = request.params["organizer"]
         if organizer.startswith(EVENT):
             return await self._single_event_calendar(request, organizer)
-        views = [*await self._listed_events(organizer, standalone_only=True)]
+        views = await self._without_unlisted(organizer, await self._feed_events.get(organizer))
         unlisted = (await self._websites.find(organizer)).unlisted
         for record in await self.series.store.list_all(organizer):
             if record.id not in unlisted:
                 views += await self.series.feed_occurrences(organizer, record.id)
         if not views:
-            await self._listed_events(organizer)  # raises if the organizer has no public event
+            await self._require_public_event(organizer)
         return await self._feed(
             request, organizer, sorted(views, key=lambda view: view.event.spec.starts_ms())
         )
@@ -313,35 +313,29 @@ class PublicEventListPages:
                 rows.append(SeriesListRow(record.id, path, title, len(upcoming), starts))
         return rows
 
-    async def _listed_events(self, organizer: str, *, standalone_only: bool = False) -> Sequence[EventView]:
-        """Return the listed public events, the earliest first, from a short-lived cache.
+    async def _listed_events(self, organizer: str) -> list[EventView]:
+        """Return the listed upcoming events outside series, the earliest first, from a short-lived cache."""
+        return await self._without_unlisted(organizer, await self._standalone_events.get(organizer))
 
-        Raises `Problem` unknown_event if the organizer has no public event. With `standalone_only`, return
-        only events outside any series, and do not raise.
-        """
-        views = await (self._standalone_events if standalone_only else self._public_events).get(organizer)
-        if not views and not standalone_only:
-            raise Problem("unknown_event")
+    async def _without_unlisted(self, organizer: str, views: Sequence[EventView]) -> list[EventView]:
         unlisted = set((await self._websites.find(organizer)).unlisted)
         return [view for view in views if not (view.event.id in unlisted or view.event.spec.invited_only)]
 
-    async def _load_standalone_events(self, organizer: str) -> Sequence[EventView]:
-        queries = self._queries
-        occurrence_ids = await self.series.store.series_ids_by_event(organizer)
-        ids = [event_id for event_id in await queries.event_ids(organizer) if event_id not in occurrence_ids]
-        views = [await queries.event(event_id) for event_id in ids[-limits.LISTED_SCANNED_MAX :]]
-        public = [view for view in views if view is not None and view.event.status in _PUBLIC_STATUSES]
-        return sorted(public, key=lambda view: (view.event.spec.starts_ms(), view.event.id))
+    async def _require_public_event(self, organizer: str) -> None:
+        if not await self._has_public_events.get(organizer):
+            raise Problem("unknown_event")
 
-    async def _load_public_events(self, organizer: str) -> Sequence[EventView]:
-        views: list[EventView] = []
-        scanned = 0
-        async for page in event_pages(self._queries, organizer):
-            views += [view for view in page if view.event.status in _PUBLIC_STATUSES]
-            scanned += len(page)
-            if scanned >= limits.LISTED_SCANNED_MAX:
-                break
-        return sorted(views, key=lambda view: (view.event.spec.starts_ms(), view.event.id))
+    async def _load_standalone_events(self, organizer: str, past_days: int = 0) -> Sequence[EventView]:
+        query = EventQuery(
+            organizer,
+            _PUBLIC_STATUSES,
+            ends_after_ms=self._clock.now_ms() - past_days * limits.DAY_MS,
+            excluded_ids=await self.series.store.series_ids_by_event(organizer),
+        )
+        return [view async for view in find_events(self._queries, query)]
+
+    async def _load_has_public_events(self, organizer: str) -> bool:
+        return bool(await self._queries.events(EventQuery(organizer, _PUBLIC_STATUSES), "", 1))
 
 
 def _calendar_response(calendar: icalendar.Calendar) -> HttpResponse:

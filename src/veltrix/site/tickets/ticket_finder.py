@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import REGISTRATION, is_id, received_id
 from veltrix.domain.money.orders import BuyerContact, buyer_in, buyer_link, orders_of_person
@@ -23,7 +23,8 @@ from veltrix.domain.orders.registration import ACTIVE, PaymentState, Registratio
 from veltrix.domain.rules.billing import invoices_of
 from veltrix.domain.statement import orders_statement
 from veltrix.encoding.encryption import KeyedHashes
-from veltrix.ports.paging import event_pages
+from veltrix.ports.event_query import PUBLISHED, EventQuery
+from veltrix.ports.paging import find_events
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
@@ -31,7 +32,6 @@ from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.site.common.transferred_tickets import OrderPart, TransferredTickets, current_events
 from veltrix.web.links import Links
 
-_PAGE_SIZE: Final = 50
 _CONCURRENT_QUERIES: Final = 10
 _ENDED_STATUSES: Final = frozenset(RegistrationStatus) - ACTIVE - {RegistrationStatus.REFUSED}
 _REFUND_DUE: Final = frozenset({PaymentState.REFUND_OWED})
@@ -79,9 +79,7 @@ class TicketFinder:
         self._fresh_until_s = float("-inf")
 
     async def organizers(self) -> list[str]:
-        async with self._lock:
-            await self._refresh_current_events()
-        return list(self._current_events)
+        return await self._queries.organizers(limits.ORGANIZERS_SCANNED_MAX)
 
     async def find(
         self, organizer: str, emails: Sequence[str], extra_hashes: Sequence[tuple[str, str]] = ()
@@ -91,8 +89,7 @@ class TicketFinder:
         `extra_hashes` lists further (event id, address hash) pairs to look up.
         """
         async with self._lock:
-            await self._refresh_current_events()
-            events = self._current_events.get(organizer, ())
+            events = await self._current_events_of(organizer)
             email_hashes = [
                 (event_id, hashes.person(email)) for event_id, hashes in events for email in emails
             ]
@@ -183,25 +180,24 @@ class TicketFinder:
         link = buyer_link(self._link_builder.signer, buyer)
         return TicketMatch(next(iter(current_events(parts)), event), buyer.registration, link, buyer)
 
-    async def _refresh_current_events(self) -> None:
-        """Reload the current events of the first `PAGE_MAX_ROWS` organizers, unless the cache is fresh."""
-        now_s = self._clock.monotonic_s()
-        if now_s < self._fresh_until_s:
-            return
-        events_by_organizer: dict[str, list[_CurrentEvent]] = {}
-        for organizer in await self._queries.organizers(limits.PAGE_MAX_ROWS):
-            events_by_organizer[organizer] = []
-            async for page in event_pages(self._queries, organizer, _PAGE_SIZE):
-                now_ms = self._clock.now_ms()
-                events = [view.event for view in page if _is_current(view.event, now_ms)]
-                keys = await self._vault.keys([event.hash_key for event in events]) if events else {}
-                events_by_organizer[organizer] += [
-                    _CurrentEvent(event.id, KeyedHashes(keys[event.hash_key]))
-                    for event in events
-                    if event.hash_key in keys
-                ]
-                await asyncio.sleep(0)
-        self._current_events, self._fresh_until_s = events_by_organizer, now_s + limits.MY_TICKETS_FRESH_S
+    async def _current_events_of(self, organizer: str) -> list[_CurrentEvent]:
+        if (now_s := self._clock.monotonic_s()) >= self._fresh_until_s:
+            self._current_events, self._fresh_until_s = {}, now_s + limits.MY_TICKETS_FRESH_S
+        if organizer not in self._current_events:
+            self._current_events[organizer] = await self._load_current_events(organizer)
+        return self._current_events[organizer]
+
+    async def _load_current_events(self, organizer: str) -> list[_CurrentEvent]:
+        query = EventQuery(
+            organizer, PUBLISHED, ends_after_ms=self._clock.now_ms() - limits.MY_TICKETS_KEPT_MS
+        )
+        events = [view.event async for view in find_events(self._queries, query)]
+        keys = await self._vault.keys([event.hash_key for event in events]) if events else {}
+        return [
+            _CurrentEvent(event.id, KeyedHashes(keys[event.hash_key]))
+            for event in events
+            if event.hash_key in keys
+        ]
 
     def _links(self, registration: Registration, person: str, *, guest: bool) -> list[str]:
         """The links that this person has to a registration: as its contact, or to their own tickets."""
@@ -213,8 +209,3 @@ class TicketFinder:
             for ticket in registration.tickets()
             if ticket.person == person and registration.person != person
         ]
-
-
-def _is_current(event: Event, now_ms: int) -> bool:
-    """Whether attendees may still need the event's tickets or payment details."""
-    return event.status is not EventStatus.DRAFT and event.spec.ends_ms() + limits.MY_TICKETS_KEPT_MS > now_ms

@@ -579,8 +579,11 @@ async def test_older_ledger_is_readable_and_upgraded_when_opened_for_writing(tmp
     await ledger.close()
     new = layout_of(path)
     with sqlite3.connect(path) as older:
-        older.execute("DROP INDEX events_by_reminder")
-        older.execute("ALTER TABLE events DROP COLUMN reminded_ms")
+        for (index,) in older.execute("SELECT name FROM sqlite_master WHERE name GLOB 'events_*'").fetchall():
+            older.execute(f"DROP INDEX {index}")
+        columns = [name for (name,) in older.execute("SELECT name FROM pragma_table_info('events')")]
+        for column in columns[columns.index("reminded_ms") :]:
+            older.execute(f"ALTER TABLE events DROP COLUMN {column}")
         older.execute("DROP TABLE published")
     older.close()
     reading = await SqliteLedger.open(path, read_only=True)

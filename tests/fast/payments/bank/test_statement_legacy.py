@@ -21,6 +21,8 @@ from veltrix.payments.bank.statement_ids import IdAllocator, IdGroup
 from veltrix.payments.bank.statements.reader import ParsedStatement, StatementParseParams, read_bank_file
 from veltrix.payments.bank.unmatched_payments import QuestionIndex, UnmatchedPayment
 from veltrix.ports.documents import Selection
+from veltrix.ports.event_query import EventQuery
+from veltrix.ports.paging import find_events
 from veltrix.ports.queries import Filter
 from veltrix.records.store import RecordStore
 
@@ -52,7 +54,7 @@ async def downgrade_records_to_0_7(platform):
     for record in await answers.page("acme", limit=100):
         await answers.change(record, b"")
     accounts = platform.service.foundation.stores.refund_accounts
-    for event in await platform.ledger.event_ids("acme"):
+    for event in [view.event.id async for view in find_events(platform.ledger, EventQuery("acme"))]:
         for registration in await platform.ledger.registrations(Filter(event), after=-1, limit=100):
             payments = registration.account.payments if registration.account else ()
             references = [payment.reference for payment in payments]

@@ -174,13 +174,13 @@ async def test_concurrent_requests_read_the_event_list_once(monkeypatch):
         await platform.open_event()
         queries = platform.service.foundation.ports.queries
         reads = []
-        read = queries.event_ids
+        read = queries.events
 
-        async def slow_event_ids(organizer):
-            reads.append(organizer)
+        async def slow_events(query, *page):
+            reads.append(query.organizer)
             await asyncio.sleep(0.01)
-            return await read(organizer)
+            return await read(query, *page)
 
-        monkeypatch.setattr(queries, "event_ids", slow_event_ids)
+        monkeypatch.setattr(queries, "events", slow_events)
         pages = await asyncio.gather(*(platform.public.get("/e/acme") for _ in range(10)))
         assert ({page.status_code for page in pages}, reads) == ({200}, ["acme"])

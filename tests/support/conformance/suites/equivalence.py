@@ -27,6 +27,7 @@ from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, Op
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
 from veltrix.domain.state import PartitionState, RequiredKeys, collect_needs
+from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.log import LogRecord
 from veltrix.ports.queries import Filter
 from veltrix.processing.batch import decide_batch, forget_touched, read_entries
@@ -85,7 +86,7 @@ async def query_results(ledger: LedgerAdapter, log: list[tuple[Envelope, int]]) 
         await ledger.quarantined(0),
         await ledger.facts(0, after_seq=0, limit=10_000),
         await ledger.unaccepted_with_keys(0, after_offset=-1, before_ms=10**15, limit=1_000),
-        await ledger.events("org_1", after="", limit=10),
+        await ledger.events(EventQuery("org_1", order=EventOrder.ID), after="", limit=10),
     ]
     for event in sorted(needs.events):
         view = await ledger.event(event)

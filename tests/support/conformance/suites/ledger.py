@@ -80,6 +80,7 @@ from veltrix.domain.state import Person, RequiredKeys
 from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.lab.invariants.draws import check_draws
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
+from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.ledger import DueItem, PoolRow, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.queries import Filter
@@ -385,7 +386,12 @@ async def test_deleted_event_frees_its_slug_and_keeps_its_row_for_the_audit(
     second = changes.decisions[1].event
     stored = await ledger.adapter.event_by_slug(ORGANIZER, event_spec().slug)
     assert stored is not None and stored.event.id == second
-    assert [view.event.id for view in await ledger.adapter.events(ORGANIZER, after="", limit=10)] == [second]
+    assert [
+        view.event.id
+        for view in await ledger.adapter.events(
+            EventQuery(ORGANIZER, order=EventOrder.ID), after="", limit=10
+        )
+    ] == [second]
     assert await ledger.adapter.event(first) is None
     assert len(await ledger_rows(ledger.adapter, "events")) == 2
     await owner.decide(owner.envelope(DeleteEvent(), second))

@@ -19,6 +19,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.ports.errors import Unavailable
+from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.queries import Filter, PoolView
 
 
@@ -86,11 +87,11 @@ async def test_organizers_events_are_paged_by_id(ledger: AdapterUnderTest[Ledger
     foreign = owner.envelope(CreateEvent(event_spec(), "key_hash"))
     foreign.organizer = "org_2"
     await owner.decide(foreign)
-    first = await ledger.adapter.events("org_1", after="", limit=2)
-    rest = await ledger.adapter.events("org_1", first[-1].event.id, limit=10)
+    first = await ledger.adapter.events(EventQuery("org_1", order=EventOrder.ID), after="", limit=2)
+    rest = await ledger.adapter.events(EventQuery("org_1", order=EventOrder.ID), first[-1].event.id, limit=10)
     assert [view.event.id for view in (*first, *rest)] == ids
-    assert len(await ledger.adapter.events("org_2", after="", limit=10)) == 1
-    assert await ledger.adapter.event_ids("org_1") == ids
+    assert len(await ledger.adapter.events(EventQuery("org_2", order=EventOrder.ID), after="", limit=10)) == 1
+    assert await ledger.adapter.count_events(EventQuery("org_1")) == len(ids)
 
 
 async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: AdapterUnderTest[LedgerAdapter]):

@@ -23,7 +23,9 @@ from veltrix.adapters.postgres.roles import AUDIT, OWNER, REGISTRATION
 from veltrix.adapters.postgres.schema import examine_schema
 from veltrix.adapters.postgres.sql_files import SqlFile, sql_files
 from veltrix.domain.orders.registration import RegistrationStatus
+from veltrix.encoding.wire import encode_spec
 from veltrix.ports.errors import Mismatch, Unavailable
+from veltrix.ports.event_query import EventQuery
 from veltrix.ports.queries import Filter
 
 RELEASED = paths.RELEASED / "0.1.0"
@@ -233,3 +235,23 @@ async def test_a_database_from_before_the_release_is_refused(
     )
     with pytest.raises(Mismatch, match=rf"{prerelease_version}.*version 0\.1\.0.*{released_version}"):
         await migrate(old_database, vault=kind == "vault")
+
+
+@pytest.mark.parametrize("kind", ["platform"])
+async def test_events_of_an_earlier_release_are_indexed_before_and_after_the_upgrade(
+    old_database: PostgresSettings, kind: str, postgres_server: PostgresServer
+):
+    await migrate(old_database, vault=False)
+    postgres = await Postgres.open(replace(old_database, user=AUDIT))
+    try:
+        ledger = PostgresLedger(postgres)
+        event = (await ledger.event(EVENT)).event
+        query = EventQuery(event.organizer, ids=[EVENT], archived=False, starts_before_ms=2**62)
+        assert await ledger.count_events(query) == 1
+        # The earlier release sets none of the derived columns, and may know more time zones than the server.
+        spec = encode_spec(replace(event.spec, archived=True, time_zone="America/Newly_Named"))
+        async with superuser(postgres_server, old_database.database) as admin:
+            await admin.execute("UPDATE ledger.events SET spec = $1, starts_ms = NULL", spec)
+        assert await ledger.count_events(replace(query, archived=True)) == 1
+    finally:
+        await postgres.close()

@@ -22,6 +22,7 @@ CREATE TABLE partitions (
     log_partitions INTEGER NOT NULL
 ) STRICT;
 
+-- The columns from `first_start_ms` on serve queries, and are derived from `spec` (`event_columns.py`).
 CREATE TABLE events (
     id TEXT NOT NULL UNIQUE,
     partition INTEGER NOT NULL,
@@ -37,11 +38,28 @@ CREATE TABLE events (
     starts_ms INTEGER,
     remind_ms INTEGER,
     reminded_ms INTEGER,
+    first_start_ms INTEGER,
+    archived INTEGER,
+    iban TEXT,
+    hall_hash TEXT,
+    asks_permission INTEGER,
+    answers_due_ms INTEGER,
+    derived_version INTEGER,
     UNIQUE (organizer, slug)
 ) STRICT;
 CREATE INDEX events_by_organizer ON events (organizer, id);
 CREATE INDEX events_by_end ON events (partition, ends_ms) WHERE status IN ('open', 'closed');
 CREATE INDEX events_by_reminder ON events (partition, remind_ms) WHERE remind_ms IS NOT NULL;
+CREATE INDEX events_by_start ON events (organizer, status, first_start_ms DESC, id, archived);
+CREATE INDEX events_by_status_and_end ON events (organizer, status, ends_ms);
+CREATE INDEX events_by_creation ON events (organizer, created_ms, id, status);
+CREATE INDEX events_by_iban ON events (organizer, status, iban, id) WHERE iban IS NOT NULL;
+CREATE INDEX events_by_hall ON events (organizer, status, hall_hash, id) WHERE hall_hash IS NOT NULL;
+CREATE INDEX events_asking_permission ON events (organizer, status, first_start_ms DESC, id, asks_permission)
+    WHERE asks_permission IS NOT NULL;
+CREATE INDEX events_by_answers_due ON events (organizer, status, answers_due_ms)
+    WHERE answers_due_ms IS NOT NULL;
+CREATE INDEX events_to_derive ON events (id) WHERE derived_version IS NOT version;
 
 -- What changes with every registration of an event, apart from the event itself.
 CREATE TABLE counters (

@@ -29,7 +29,7 @@ from veltrix.journal.provider_rows import ProviderRow, ProviderRows
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.records import PaymentMode, PaymentRecord, Stage, payment_records
 from veltrix.ports.errors import PortError, Rejected, Unavailable
-from veltrix.ports.paging import all_events
+from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.payment_provider import DisputeStatus, Movement, MovementKind, ProviderPayment
 from veltrix.ports.payment_setup import Send
 from veltrix.ports.registration import Ports
@@ -194,9 +194,10 @@ class ProviderStatements:
             await self._poll_suspected_tests(organizer)
             progress.is_searched = True
         if not progress.since_ms:  # the first reading goes back to before the organizer's first event
+            oldest = EventQuery(organizer, order=EventOrder.FIRST_CREATED)
             events = [
                 (view.event.created_ms, view.event.spec.time_zone)
-                async for view in all_events(self._queries, organizer)
+                for view in await self._queries.events(oldest, "", 1)
             ]
             first_ms, progress.zone = min(events, default=(now_ms, "UTC"))
             progress.since_ms = first_ms - limits.STATEMENT_LEAD_MS

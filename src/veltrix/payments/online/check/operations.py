@@ -13,12 +13,13 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
+from veltrix.domain import limits
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.check.steps import CHECK_PAYMENT_PREFIX, Check, CheckRun, CheckState, Step
 from veltrix.payments.online.check.transcript import ProviderExchange
 from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.ports.access import Scope
-from veltrix.ports.paging import all_events
+from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.registration import Ports
 from veltrix.records.store import RecordStore
 from veltrix.schemas.registration_responses import format_timestamp
@@ -189,9 +190,10 @@ class AccountChecks:
         return account, record.value
 
     async def _newest_event_currency(self, organizer: str) -> str:
+        newest = EventQuery(organizer, order=EventOrder.LAST_CREATED)
         prices = [
             (view.event.created_ms, ticket_type.currency)
-            async for view in all_events(self._ports.queries, organizer)
+            for view in await self._ports.queries.events(newest, "", limits.RECENT_EVENTS)
             for ticket_type in view.event.spec.categories
             if ticket_type.may_cost
         ]

@@ -41,12 +41,28 @@ CREATE TABLE ledger.events (
     starts_ms bigint,
     remind_ms bigint,
     reminded_ms bigint,
+    -- These columns serve queries, and are derived from `spec` (`functions/ledger_event_columns.sql`).
+    first_start_ms bigint,
+    archived boolean,
+    iban text,
+    hall_hash text,
+    asks_permission boolean,
+    answers_due_ms bigint,
     CONSTRAINT one_slug UNIQUE (organizer, slug)
 );
 ALTER TABLE ledger.events ALTER COLUMN spec SET STORAGE EXTERNAL;
 CREATE INDEX events_by_organizer ON ledger.events (organizer, id);
 CREATE INDEX events_by_end ON ledger.events (partition, ends_ms) WHERE status IN ('open', 'closed');
 CREATE INDEX events_by_reminder ON ledger.events (partition, remind_ms) WHERE remind_ms IS NOT NULL;
+CREATE INDEX events_by_start ON ledger.events (organizer, status, first_start_ms DESC, id, archived);
+CREATE INDEX events_by_status_and_end ON ledger.events (organizer, status, ends_ms);
+CREATE INDEX events_by_creation ON ledger.events (organizer, created_ms, id, status);
+CREATE INDEX events_by_iban ON ledger.events (organizer, status, iban, id) WHERE iban IS NOT NULL;
+CREATE INDEX events_by_hall ON ledger.events (organizer, status, hall_hash, id) WHERE hall_hash IS NOT NULL;
+CREATE INDEX events_asking_permission ON ledger.events (organizer, status, first_start_ms DESC, id, asks_permission)
+    WHERE asks_permission IS NOT NULL;
+CREATE INDEX events_by_answers_due ON ledger.events (organizer, status, answers_due_ms)
+    WHERE answers_due_ms IS NOT NULL;
 
 -- What changes with every registration of an event, apart from the event itself.
 CREATE TABLE ledger.counters (

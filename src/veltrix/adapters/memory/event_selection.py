@@ -1,0 +1,64 @@
+"""Answers an `EventQuery` from the in-memory ledger's table of events."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import Event, EventSpec, QuestionKind
+from veltrix.ports.event_query import EventOrder, EventQuery, EventTrait
+from veltrix.ports.ledger import EventRow
+
+_SORT_KEYS: Final[dict[EventOrder, Callable[[Event], int]]] = {
+    EventOrder.ID: lambda _: 0,
+    EventOrder.EARLIEST_START: lambda event: event.spec.starts_ms(),
+    EventOrder.LATEST_START: lambda event: -event.spec.starts_ms(),
+    EventOrder.FIRST_CREATED: lambda event: event.created_ms,
+    EventOrder.LAST_CREATED: lambda event: -event.created_ms,
+}
+_TRAITS: Final[dict[EventTrait, Callable[[EventSpec], object]]] = {
+    EventTrait.BANK_ACCOUNT: lambda spec: (
+        spec.payment and spec.payment.transfer and spec.payment.transfer.iban
+    ),
+    EventTrait.SEATING_PLAN: lambda spec: spec.hall,
+    EventTrait.PERMISSION_QUESTION: lambda spec: any(
+        question.kind is QuestionKind.PERMISSION for question in spec.form.questions
+    ),
+}
+
+
+def select_events(rows: Mapping[str, EventRow], query: EventQuery, after: str = "") -> list[Event]:
+    events = [row.event for _, row in sorted(rows.items()) if _matches(row.event, query)]
+    if query.having and query.distinct:
+        events = [*{_TRAITS[query.having](event.spec): event for event in events}.values()]
+    sort_key = _SORT_KEYS[query.order]
+    if after:
+        if after not in rows and query.order is not EventOrder.ID:
+            return []
+        last = sort_key(rows[after].event) if after in rows else 0
+        events = [event for event in events if (sort_key(event), event.id) > (last, after)]
+    return sorted(events, key=lambda event: (sort_key(event), event.id))
+
+
+def _matches(event: Event, query: EventQuery) -> bool:
+    spec = event.spec
+    return (
+        event.organizer == query.organizer
+        and event.status in query.statuses
+        and query.archived in (None, spec.archived)
+        and (query.ids is None or event.id in query.ids)
+        and event.id not in query.excluded_ids
+        and (query.starts_before_ms is None or spec.starts_ms() < query.starts_before_ms)
+        and (query.ends_after_ms is None or spec.ends_ms() > query.ends_after_ms)
+        and (query.having is None or bool(_TRAITS[query.having](spec)))
+        and (query.answers_due_ms is None or _are_answers_due(event, *query.answers_due_ms))
+    )
+
+
+def _are_answers_due(event: Event, from_ms: int, until_ms: int) -> bool:
+    days = event.spec.answers_kept_days
+    return (
+        days is not None
+        and from_ms <= max(event.spec.ends_ms() + days * limits.DAY_MS, event.changed_ms) <= until_ms
+    )

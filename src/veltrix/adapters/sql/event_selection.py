@@ -1,0 +1,78 @@
+"""Translates an `EventQuery` into SQL for the ledger's table of events, in PostgreSQL's syntax."""
+
+from __future__ import annotations
+
+import json
+from typing import Final
+
+from veltrix.ports.event_query import EventOrder, EventQuery
+
+_SORT_KEYS: Final = {
+    EventOrder.ID: ("id", "ASC"),
+    EventOrder.EARLIEST_START: ("first_start_ms", "ASC"),
+    EventOrder.LATEST_START: ("first_start_ms", "DESC"),
+    EventOrder.FIRST_CREATED: ("created_ms", "ASC"),
+    EventOrder.LAST_CREATED: ("created_ms", "DESC"),
+}
+
+
+class EventSelection:
+    """Builds one statement, and collects its `values`.
+
+    `json_elements` is the database's function that turns a JSON array into rows.
+    """
+
+    def __init__(self, query: EventQuery, table: str, json_elements: str) -> None:
+        self.values: list[object] = []
+        self._query = query
+        self._table = table
+        self._json_elements = json_elements
+
+    def count(self) -> str:
+        return f"SELECT count(*) FROM {self._table} WHERE {self._conditions()}"
+
+    def page(self, select: str, after: str, limit: int, skip: int) -> str:
+        """Restrict `select`, which calls the table `e`, to a page. Only that page's rows are read in full."""
+        column, direction = _SORT_KEYS[self._query.order]
+        conditions = self._conditions()
+        if after:
+            last_id = self._bind(after)
+            last = last_id if column == "id" else f"(SELECT {column} FROM {self._table} WHERE id = {last_id})"
+            comparison = ">=" if direction == "ASC" else "<="
+            conditions += f" AND {column} {comparison} {last} AND ({column} <> {last} OR id > {last_id})"
+        order = f"ORDER BY {column} {direction}, id"
+        bounds = f"LIMIT {self._bind(limit)} OFFSET {self._bind(skip)}"
+        ids = f"SELECT id FROM {self._table} WHERE {conditions} {order} {bounds}"
+        return f"{select} WHERE e.id IN ({ids}) {order}"
+
+    def _conditions(self) -> str:
+        query = self._query
+        due_from_ms, due_until_ms = query.answers_due_ms or (None, None)
+        listed = f"(SELECT value FROM {self._json_elements}(?))"
+        optional = {
+            "organizer = ?": query.organizer,
+            "archived = ?": query.archived,
+            "first_start_ms < ?": query.starts_before_ms,
+            "ends_ms > ?": query.ends_after_ms,
+            "answers_due_ms >= ?": due_from_ms,
+            "answers_due_ms <= ?": due_until_ms,
+            f"id IN {listed}": None if query.ids is None else json.dumps([*query.ids]),
+            f"id NOT IN {listed}": json.dumps([*query.excluded_ids]) if query.excluded_ids else None,
+        }
+        conditions = " AND ".join(
+            condition.replace("?", self._bind(value))
+            for condition, value in optional.items()
+            if value is not None
+        )
+        # Literals let PostgreSQL see how rare a status is, even in a prepared statement.
+        statuses = "', '".join(sorted(status.value for status in query.statuses))
+        conditions += f" AND status IN ('{statuses}')"
+        if query.having:
+            conditions += f" AND {query.having} IS NOT NULL"
+            if query.distinct:
+                return f"id IN (SELECT max(id) FROM {self._table} WHERE {conditions} GROUP BY {query.having})"
+        return conditions
+
+    def _bind(self, value: object) -> str:
+        self.values.append(value)
+        return f"${len(self.values)}"

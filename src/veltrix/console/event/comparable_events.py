@@ -1,0 +1,35 @@
+"""Finds the earlier events with which an event's sales can be compared."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import datetime
+
+from veltrix.console.common.member_events import (
+    member_query,
+    read_events,
+)
+from veltrix.console.common.pages import Visitor
+from veltrix.domain import limits
+from veltrix.domain.events.event import EventStatus
+from veltrix.events.visible_events import NO_SERIES
+from veltrix.ports.event_query import PUBLISHED, EventOrder
+from veltrix.schemas.events import EventOut
+
+
+async def comparable_events(visitor: Visitor, event: EventOut) -> list[EventOut]:
+    """Return the last earlier events that stand alone or belong to this event's series, the latest first."""
+    queries = [replace(await member_query(visitor, NO_SERIES), statuses=PUBLISHED)]
+    if event.series and visitor.api.sees(event.series):
+        queries.append(
+            replace(await member_query(visitor, event.series), statuses=PUBLISHED - {EventStatus.CANCELLED})
+        )
+    events = []
+    for query in queries:
+        earlier = replace(query, order=EventOrder.LATEST_START, starts_before_ms=_start_ms(event))
+        events += await read_events(visitor, earlier, limits.COMPARED_EVENTS_MAX)
+    return sorted(events, key=_start_ms, reverse=True)[: limits.COMPARED_EVENTS_MAX]
+
+
+def _start_ms(event: EventOut) -> int:
+    return round(datetime.fromisoformat(event.start_time).timestamp() * 1000)
