@@ -21,6 +21,7 @@ _STORES = (
     memory.MemoryJournal,
     memory.MemoryLedger,
     memory.MemoryNotices,
+    memory.MemoryOrderRows,
     memory.MemoryNotificationSettings,
     memory.MemoryVault,
     MemoryMembers,

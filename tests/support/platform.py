@@ -34,6 +34,7 @@ from veltrix.adapters.memory import (
     MemoryLog,
     MemoryNotices,
     MemoryNotificationSettings,
+    MemoryOrderRows,
     MemoryReplies,
     MemoryVault,
 )
@@ -181,6 +182,7 @@ class Platform:
         self.access = MemoryAccess()
         self.documents: Any = changes.pop("documents", None) or MemoryDocuments()
         self.journal_store = MemoryJournal()
+        self.order_rows = MemoryOrderRows()
         self.beacon: Any = changes.pop("beacon", None) or MemoryBeacon(self.clock)
         self.signer = Signer(b"s" * 32)
         self.notification_settings = MemoryNotificationSettings()
@@ -203,6 +205,7 @@ class Platform:
             access=self.access,
             documents=self.documents,
             journal=self.journal_store,
+            order_rows=self.order_rows,
             clock=self.clock,
             entropy=self.entropy,
         )

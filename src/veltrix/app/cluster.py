@@ -33,6 +33,7 @@ from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
+from veltrix.adapters.sql.order_rows import SqlOrderRows
 from veltrix.app.clocks import ClusterClock
 from veltrix.app.connections import Connections
 from veltrix.app.engines import (
@@ -156,8 +157,7 @@ async def _open_reply_slot(setup: EngineSetup, coordinator: EtcdCoordinator) -> 
 
 async def _build_registration(setup: EngineSetup, port: int, connections: Connections) -> _Process:
     config, metrics, stack = setup.config, setup.metrics, setup.stack
-    signer = shared_signer(config)
-    coordinator = await setup.coordinator(await setup.etcd())
+    signer, coordinator = shared_signer(config), await setup.coordinator(await setup.etcd())
     log, kafka = await setup.log()
     feed = await setup.feed(listen=True)
     replies = await _open_reply_slot(setup, coordinator)
@@ -192,6 +192,7 @@ async def _build_registration(setup: EngineSetup, port: int, connections: Connec
         access=SqlAccess(tables),
         documents=SqlDocuments(tables),
         journal=SqlJournal(tables),
+        order_rows=SqlOrderRows(tables),
         members=SqlMembers(tables),
         notification_settings=SqlNotificationSettings(tables),
         deliveries=PostgresNotices(postgres),

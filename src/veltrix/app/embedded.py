@@ -23,6 +23,7 @@ from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
+from veltrix.adapters.sql.order_rows import SqlOrderRows
 from veltrix.adapters.sqlite import (
     AccessFile,
     JournalFile,
@@ -134,6 +135,7 @@ class _Stores:
     members: SqlMembers
     documents: SqlDocuments
     journal: SqlJournal
+    order_rows: SqlOrderRows
     coordinator: SqliteCoordinator
     samples: SqliteSamples
     """A separate connection to the ledger, for spot checks of its consistency."""
@@ -158,7 +160,7 @@ class _Stores:
         stack.push_async_callback(members.close)
         documents = await SqliteDocuments.open(directory)
         stack.push_async_callback(documents.close)
-        journal = SqlJournal(await JournalFile.open(directory / "journal.db"))
+        journal = await JournalFile.open(directory / "journal.db")
         stack.push_async_callback(journal.close)
         coordinator = await SqliteCoordinator.open(directory / "coordinator.db")
         stack.push_async_callback(coordinator.close)
@@ -166,7 +168,7 @@ class _Stores:
         stack.push_async_callback(samples.close)
         return cls(
             *(log, ledger, notices, notification_settings, vault, access, members, documents),
-            *(journal, coordinator, samples),
+            *(SqlJournal(journal), SqlOrderRows(journal), coordinator, samples),
         )
 
     async def prepare_vault(self, config: Config) -> None:
@@ -201,6 +203,7 @@ class _Stores:
             access=self.access,
             documents=self.documents,
             journal=self.journal,
+            order_rows=self.order_rows,
             members=self.members,
             notification_settings=self.notification_settings,
             deliveries=self.notices,

@@ -581,6 +581,10 @@ REACTION_CURSOR_S: Final = 20.0  # a cursor that is behind the ledger for so lon
 REACTION_LAG_MAX_S: Final = 120  # then operators are alerted; a healthy cursor lags by up to a minute
 
 # -- the stored journal --------------------------------------------------------------------------
+ORDER_ROWS_DELAY_S: Final = 2.0  # facts that arrive within this time share a transaction, unless a page waits
+ORDER_ROWS_BACKLOG_FACTS: Final = 2_500  # if more facts wait, a small event is read from the ledger
+ORDER_ROWS_SCANNED_MAX: Final = 3_000  # an event with fewer registrations is small
+ORDER_ROWS_PAGE: Final = 64  # registrations that are read, and perhaps decrypted, without a pause
 JOURNAL_DELAY_S: Final = 0.5  # facts that arrive within this time share a transaction
 JOURNAL_PAGE_ROWS: Final = 500
 OPEN_AMOUNTS_LISTED: Final = 50  # events beside the totals of the journal

@@ -203,6 +203,10 @@ class Queries(Protocol):
         """Return committed facts with a greater sequence number, in order."""
         ...
 
+    async def facts_at(self, partition: int, seqs: Sequence[int]) -> list[NumberedFact]:
+        """Return the committed facts with these distinct sequence numbers, in order."""
+        ...
+
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int
     ) -> list[NumberedFact]:

@@ -18,6 +18,7 @@ from veltrix.ports.notification.channel import Destinations
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.notification.previews import Previews
 from veltrix.ports.notification.settings import NotificationSettingsStore
+from veltrix.ports.order_rows import OrderRowStore
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock, Entropy
 from veltrix.ports.vault import Vault
@@ -44,6 +45,7 @@ class Ports:
     documents: Documents
     journal: JournalStore
     """The accounting journal."""
+    order_rows: OrderRowStore
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Reads the ledger's facts from stored cursors, so that none is missed. The journal and the reactions use it.
+"""Reads the ledger's facts from stored cursors, so that none is missed.
 
 If a partition's cursor is at fact 40 and the ledger at 43, facts 41 to 43 are handled, and then the cursor
 moves to 43. `run` does this in the background, and `catch_up` on demand. Published facts wake the reader, and
@@ -80,11 +80,11 @@ class _WriterState:
             self.is_writer, self.stalled_since_s = False, None
         self.stored_seq = stored_seq
 
-    def may_write(self, now_s: float) -> bool:
+    def may_write(self, now_s: float, takeover_s: float) -> bool:
         """Return whether this process is the writer or may take over. Call only while facts are waiting."""
         if self.stalled_since_s is None:
             self.stalled_since_s = now_s
-        return self.is_writer or now_s - self.stalled_since_s >= limits.READER_TAKEOVER_S
+        return self.is_writer or now_s - self.stalled_since_s >= takeover_s
 
 
 class FactReader(ABC, Generic[_Subject]):
@@ -108,6 +108,7 @@ class FactReader(ABC, Generic[_Subject]):
         self._clock = clock
         self._subject_of = subject_of
         self._delay_s = delay_s
+        self._takeover_s = limits.READER_TAKEOVER_S
         self._failure_log = failure_log
         self._buffers = [_FactBuffer() for _ in range(partitions)]
         self._buffered_facts_max = limits.READER_BUFFERED_FACTS_MAX // partitions
@@ -140,10 +141,26 @@ class FactReader(ABC, Generic[_Subject]):
         current_due_since_s = now_s if self._current_due_since_s is None else self._current_due_since_s
         return now_s - min([current_due_since_s, *self._due_since_s.values()])
 
-    async def catch_up(self) -> dict[int, int]:
-        """Wait until all current facts are handled, and return each partition's last `seq`."""
-        cursors = await self._cursors()
-        last_seqs = dict(enumerate(await asyncio.gather(*map(self._last_seq, range(len(self._buffers))))))
+    async def catch_up(self, partitions: Sequence[int] = ()) -> dict[int, int]:
+        """Wait until the current facts of these or all partitions are handled. Return each last `seq`."""
+        cursors, last_seqs = await self._cursors(), await self._last_seqs(partitions)
+        await self._reach(cursors, last_seqs)
+        return last_seqs
+
+    async def catch_up_if_near(self, facts_max: int, partitions: Sequence[int] = ()) -> bool:
+        """Like `catch_up`, but return False at once if more than `facts_max` facts are waiting."""
+        cursors, last_seqs = await self._cursors(), await self._last_seqs(partitions)
+        waiting = sum(seq - cursors.get(partition, Cursor()).seq for partition, seq in last_seqs.items())
+        if waiting > facts_max:
+            return False
+        await self._reach(cursors, last_seqs)
+        return True
+
+    async def _last_seqs(self, partitions: Sequence[int]) -> dict[int, int]:
+        partitions = partitions or range(len(self._buffers))
+        return dict(zip(partitions, await asyncio.gather(*map(self._last_seq, partitions)), strict=True))
+
+    async def _reach(self, cursors: Mapping[int, Cursor], last_seqs: Mapping[int, int]) -> None:
         behind = [
             partition
             for partition, last_seq in last_seqs.items()
@@ -153,11 +170,10 @@ class FactReader(ABC, Generic[_Subject]):
             behind = [
                 partition
                 for partition in behind
-                if not await self._advance(partition, last_seqs[partition], _yield_to_event_loop)
+                if not await self._advance(partition, last_seqs[partition], yield_to_event_loop)
             ]
             if behind:
                 await asyncio.sleep(limits.READER_POLL_S)
-        return last_seqs
 
     def apply_fact(self, fact: NumberedFact) -> None:
         """Remember a published fact, so that it need not be read from the ledger."""
@@ -266,7 +282,7 @@ class FactReader(ABC, Generic[_Subject]):
                 ):
                     writer_state.stalled_since_s = None
                     return True
-                if not writer_state.may_write(self._clock.monotonic_s()):
+                if not writer_state.may_write(self._clock.monotonic_s(), self._takeover_s):
                     return False
                 stored_seq = await self._store_page(partition, cursor)
                 if stored_seq is None:
@@ -318,5 +334,5 @@ def cursor_at(fact: NumberedFact) -> Cursor:
     return Cursor(fact.seq, f"{fact.offset}/{fact.log_time_ms}/{fact.command}")
 
 
-async def _yield_to_event_loop() -> None:
+async def yield_to_event_loop() -> None:
     await asyncio.sleep(0)

@@ -22,6 +22,7 @@ from tests.support.conformance.on_postgres import (
     postgres_ledger,
     postgres_members,
     postgres_notices,
+    postgres_order_rows,
     postgres_outreach,
     postgres_vault,
 )
@@ -55,6 +56,7 @@ from veltrix.adapters.memory import (
     MemoryMembers,
     MemoryNotices,
     MemoryNotificationSettings,
+    MemoryOrderRows,
     MemoryReplies,
     MemorySettingsStore,
     MemoryVault,
@@ -65,6 +67,7 @@ from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
+from veltrix.adapters.sql.order_rows import SqlOrderRows
 from veltrix.adapters.sqlite import (
     AccessFile,
     DocumentsFile,
@@ -90,6 +93,7 @@ from veltrix.ports.notification.admin_actions import ActionExecutor
 from veltrix.ports.notification.channel import MailTransport
 from veltrix.ports.notification.notices import Deliveries, Notices
 from veltrix.ports.notification.settings import NotificationSettingsStore
+from veltrix.ports.order_rows import OrderRowStore
 from veltrix.ports.queries import Queries
 from veltrix.ports.settings import ClusterSettings
 from veltrix.ports.vault import Vault
@@ -279,6 +283,11 @@ JOURNALS: dict[str, AdapterSpec[JournalStore]] = {
     "memory": _in_memory(MemoryJournal),
     "sqlite": _in_tables(SqlJournal, JournalFile, "journal.db"),
     "postgres": AdapterSpec(postgres_journal, persistent=True, engine="postgres_server"),
+}
+ORDER_ROWS: dict[str, AdapterSpec[OrderRowStore]] = {
+    "memory": _in_memory(MemoryOrderRows),
+    "sqlite": _in_tables(SqlOrderRows, JournalFile, "journal.db"),
+    "postgres": AdapterSpec(postgres_order_rows, persistent=True, engine="postgres_server"),
 }
 MEMBERS: dict[str, AdapterSpec[Members]] = {
     "memory": _in_memory(MemoryMembers),

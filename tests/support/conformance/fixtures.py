@@ -27,6 +27,7 @@ from tests.support.conformance.adapters import (
     MEMBERS,
     NOTICES,
     NOTIFICATION_SETTINGS,
+    ORDER_ROWS,
     PAYMENT_PROVIDERS,
     REPLIES,
     VAULTS,
@@ -50,6 +51,7 @@ from veltrix.ports.members import Members
 from veltrix.ports.notification.channel import MailTransport
 from veltrix.ports.notification.notices import Notices
 from veltrix.ports.notification.settings import NotificationSettingsStore
+from veltrix.ports.order_rows import OrderRowStore
 from veltrix.ports.settings import ClusterSettings
 from veltrix.ports.vault import Vault
 
@@ -222,6 +224,13 @@ async def documents(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[D
 
 @pytest.fixture(params=params(JOURNALS))
 async def journal_store(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[JournalStore]]:
+    under_test = await open_adapter_under_test(request, tmp_path)
+    yield under_test
+    await under_test.close()
+
+
+@pytest.fixture(params=params(ORDER_ROWS))
+async def order_row_store(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[OrderRowStore]]:
     under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()

@@ -28,6 +28,7 @@ from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
+from veltrix.adapters.sql.order_rows import SqlOrderRows
 
 PLATFORM = "veltrix"
 VAULT = "veltrix_vault"
@@ -45,6 +46,9 @@ DELETE FROM outreach.templates; DELETE FROM outreach.orders; DELETE FROM registr
 DELETE FROM registration.members; DELETE FROM registration.sign_ins; DELETE FROM registration.sessions;
 DELETE FROM registration.journal_rows; DELETE FROM registration.journal_cursors;
 DELETE FROM registration.journal_states; DELETE FROM registration.journal_totals;
+DELETE FROM registration.order_cursors; DELETE FROM registration.order_events;
+DELETE FROM registration.order_rows; DELETE FROM registration.order_movements;
+DELETE FROM registration.order_totals;
 UPDATE notification.tallies SET pending = 0, attempting = 0, accepted = 0, refused = 0, unknown = 0,
     suppressed = 0, dead = 0, expired = 0;
 UPDATE notification.progress SET seq = 0, place = 0;
@@ -146,6 +150,10 @@ async def postgres_access(directory: Path, engine: PostgresServer) -> SqlAccess:
 
 async def postgres_documents(directory: Path, engine: PostgresServer) -> SqlDocuments:
     return SqlDocuments(ClosingTables(await open_pool(directory, engine, REGISTRATION)))
+
+
+async def postgres_order_rows(directory: Path, engine: PostgresServer) -> SqlOrderRows:
+    return SqlOrderRows(ClosingTables(await open_pool(directory, engine, REGISTRATION)))
 
 
 async def postgres_journal(directory: Path, engine: PostgresServer) -> SqlJournal:

@@ -18,6 +18,7 @@ from tests.payment_doubles.stripe import StripeDouble
 from tests.support.clock import wall_clock
 from tests.support.money_stories.transport import Response, Transport
 from tests.support.notification.harness import NoPoster
+from tests.support.order_rows import platform_row_differences
 from tests.support.platform import Platform, fast_settings
 from veltrix.adapters.memory import MemoryFeed, MemoryLog, MemoryMailbox
 from veltrix.adapters.payment_providers.mollie import Mollie
@@ -220,6 +221,9 @@ class InProcessTransport:
         mails = self._mailbox.tries[self._mails_read :]
         self._mails_read += len(mails)
         return [(mail.recipient, mail.content) for mail in mails]
+
+    async def row_differences(self) -> list[str]:
+        return await platform_row_differences(self._platform, self.organizer)
 
     def new_errors(self) -> list[str]:
         errors = self._loop.defects[:]

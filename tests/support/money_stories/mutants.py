@@ -47,6 +47,16 @@ class MoneyMutant:
 
 MUTANTS = (
     MoneyMutant(
+        "a replaced order row stays in the totals",
+        Law.ROWS,
+        1,
+        Patch(
+            "veltrix.adapters.memory.order_rows",
+            "totals.subtract(old.figures)",
+            "totals.subtract({name: amount for name, amount in old.figures.items() if 'hours' not in name})",
+        ),
+    ),
+    MoneyMutant(
         "the preview of a return ignores fees and discounts",
         Law.PREVIEWS,
         48,

@@ -25,6 +25,7 @@ from tests.support.money_stories import (
     ticket_steps,
     venue_steps,
 )
+from tests.support.money_stories.in_process import InProcessTransport
 from tests.support.money_stories.laws import Law, Violation
 from tests.support.money_stories.player import (
     ADMISSIONS,
@@ -246,6 +247,11 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
         await money_steps.settle_everything(player, keep=seed % 2 == 0)
         story.violations = await _check(player)
         story.violations = story.violations or [entry async for entry in laws.sales_equal_money_kept(player)]
+        if isinstance(transport, InProcessTransport):  # a cluster shows only its API
+            story.violations += [
+                Violation(Law.ROWS, "the stored rows differ", difference)
+                for difference in await transport.row_differences()
+            ]
     except UnreadableError as error:
         story.violations.append(Violation(Law.READABLE, "a key is lost", str(error)))
     except ServerError as error:

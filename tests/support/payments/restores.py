@@ -35,8 +35,8 @@ from veltrix.ports.registration import ConsolePorts
 from veltrix.server.wiring.foundation import Externals
 from veltrix.web.meters import NoMeters
 
-ALL_STORES = ("log", "ledger", "vault", "documents", "journal_store")
-RECORD_STORES = ("documents", "journal_store")
+ALL_STORES = ("log", "ledger", "vault", "documents", "journal_store", "order_rows")
+RECORD_STORES = ("documents", "journal_store", "order_rows")
 """The stores that lose data when a cluster's PostgreSQL is restored. The ledger is rebuilt from the log."""
 SETTLED_S = 45
 """Simulated seconds that `settle` allows for background work."""

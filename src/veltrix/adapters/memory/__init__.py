@@ -17,6 +17,7 @@ from veltrix.adapters.memory.mailbox import MemoryMailbox
 from veltrix.adapters.memory.members import MemoryMembers
 from veltrix.adapters.memory.notices import MemoryNotices
 from veltrix.adapters.memory.notification_settings import MemoryNotificationSettings
+from veltrix.adapters.memory.order_rows import MemoryOrderRows
 from veltrix.adapters.memory.settings import MemoryClusterSettings, MemorySettingsStore
 from veltrix.adapters.memory.vault import MemoryVault
 
@@ -36,6 +37,7 @@ __all__ = [
     "MemoryMembers",
     "MemoryNotices",
     "MemoryNotificationSettings",
+    "MemoryOrderRows",
     "MemoryReplies",
     "MemorySettingsStore",
     "MemoryVault",

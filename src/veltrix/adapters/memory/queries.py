@@ -175,6 +175,11 @@ class MemoryQueries:
         stored = self._tables.partitions.get(partition)
         return [] if stored is None else stored.facts[max(0, after_seq) : max(0, after_seq) + limit]
 
+    async def facts_at(self, partition: int, seqs: Sequence[int]) -> list[NumberedFact]:
+        self._check_open()
+        stored = self._tables.partitions.get(partition)
+        return [stored.facts[seq - 1] for seq in sorted(seqs) if stored and seq <= len(stored.facts)]
+
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int
     ) -> list[NumberedFact]:

@@ -71,6 +71,11 @@ FROM (
 ) AS decided, generate_series(greatest(first_seq, $3), first_seq + facts - 1) AS wanted
 ORDER BY wanted LIMIT $4
 """
+_FACTS_AT: Final = """
+SELECT data FROM unnest($2::bigint[]) AS wanted,
+    LATERAL (SELECT data FROM ledger.facts WHERE partition = $1 AND seq = wanted LIMIT 1) AS fact
+ORDER BY wanted
+"""
 _FACTS: Final = "SELECT data FROM ledger.facts WHERE partition = $1 AND seq > $2 ORDER BY seq LIMIT $3"
 # When the command at log offset $2 was committed, and when fact number $3 was published.
 _TIMES: Final = """
@@ -288,6 +293,9 @@ class PostgresQueries:
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         return [decode_fact(data) for (data,) in await self._rows(_FACTS, partition, after_seq, limit)]
+
+    async def facts_at(self, partition: int, seqs: Sequence[int]) -> list[NumberedFact]:
+        return [decode_fact(data) for (data,) in await self._rows(_FACTS_AT, partition, seqs)]
 
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int

@@ -9,13 +9,13 @@ the journal's writer keeps between batches, by subject: an event, registration o
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import chain
-from typing import Any, Final, TypeVar
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any, Final
 
 import msgspec
 
-from veltrix.adapters.sql.tables import Run, Tables, placeholders, row_placeholders
+from veltrix.adapters.sql.derived import DerivedStore, chunks, insert_rows
+from veltrix.adapters.sql.tables import Run, placeholders
 from veltrix.domain.accounts.journal import Charge, Entry, Totals, moves_cash, totals_of
 from veltrix.ports.journal import (
     CashPosition,
@@ -27,24 +27,10 @@ from veltrix.ports.journal import (
     RowPosition,
 )
 
-T = TypeVar("T")
-
-_ROWS_PER_STATEMENT: Final = 50
 _POSITION_COLUMNS: Final = "at_ms, partition, seq, number"
 _ROW_COLUMNS: Final = (
     "organizer, event, registration, currency, partition, seq, number, at_ms, kind, content, device"
 )
-_INSERT_CURSOR: Final = """
-INSERT INTO registration.journal_cursors (partition, seq, mark) VALUES ($1, $2, $3)
-ON CONFLICT DO NOTHING RETURNING seq
-"""
-_MOVE_CURSOR: Final = """
-UPDATE registration.journal_cursors SET seq = $2, mark = $3
-WHERE partition = $1 AND seq = $4 AND mark = $5 RETURNING seq
-"""
-_RESET: Final = """
-DELETE FROM registration.journal_cursors WHERE partition = $1 AND seq = $2 AND mark = $3 RETURNING seq
-"""
 _ADD_ROWS: Final = (
     f"INSERT INTO registration.journal_rows ({_ROW_COLUMNS}, order_id, other_payer, day) VALUES {{}}"
 )
@@ -94,13 +80,12 @@ _DECODERS: Final[Mapping[str, msgspec.json.Decoder[Any]]] = {
 }
 
 
-class SqlJournal:
-    def __init__(self, tables: Tables) -> None:
-        self._tables = tables
-
-    async def cursors(self) -> Mapping[int, Cursor]:
-        rows = await self._tables.read("SELECT partition, seq, mark FROM registration.journal_cursors")
-        return {partition: Cursor(seq, mark) for partition, seq, mark in rows}
+class SqlJournal(DerivedStore):
+    _cursor_table = "registration.journal_cursors"
+    _deletions = tuple(
+        f"DELETE FROM registration.{table} WHERE partition = $1"
+        for table in ("journal_rows", "journal_totals", "journal_states")
+    )
 
     async def append(self, partition: int, before: Cursor, after: Cursor, batch: JournalBatch) -> bool:
         rows = [_encode_row(row) for row in batch.rows]
@@ -109,17 +94,12 @@ class SqlJournal:
         deleted = [subject for subject, state in batch.states.items() if state is None]
 
         async def write(run: Run) -> bool:
-            cursor_update = (
-                run(_MOVE_CURSOR, partition, *after, *before)
-                if before.seq
-                else run(_INSERT_CURSOR, partition, *after)
-            )
-            if not await cursor_update:
+            if not await self._move_cursor(run, partition, before, after):
                 return False
-            await _insert(run, _ADD_ROWS, rows)
-            await _insert(run, _ADD_TOTALS, totals)
-            await _insert(run, _PUT_STATES, states)
-            for chunk in _chunks(deleted):
+            await insert_rows(run, _ADD_ROWS, rows)
+            await insert_rows(run, _ADD_TOTALS, totals)
+            await insert_rows(run, _PUT_STATES, states)
+            for chunk in chunks(deleted):
                 await run(
                     f"DELETE {_FROM_STATES_OF_SUBJECTS.format(placeholders(len(chunk), after=1))}",
                     partition,
@@ -129,19 +109,9 @@ class SqlJournal:
 
         return await self._tables.transaction(write)
 
-    async def reset(self, partition: int, before: Cursor) -> bool:
-        async def delete(run: Run) -> bool:
-            if not await run(_RESET, partition, *before):
-                return False
-            for table in ("journal_rows", "journal_totals", "journal_states"):
-                await run(f"DELETE FROM registration.{table} WHERE partition = $1", partition)
-            return True
-
-        return await self._tables.transaction(delete)
-
     async def states(self, partition: int, subjects: Collection[str]) -> dict[str, bytes]:
         states: dict[str, bytes] = {}
-        for chunk in _chunks(list(subjects)):
+        for chunk in chunks(list(subjects)):
             query = (
                 "SELECT subject, content "
                 f"{_FROM_STATES_OF_SUBJECTS.format(placeholders(len(chunk), after=1))}"
@@ -187,9 +157,6 @@ class SqlJournal:
     async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
         return [row[0] for row in await self._tables.read(_REGISTRATIONS, organizer, order, limit)]
 
-    async def close(self) -> None:
-        await self._tables.close()
-
 
 def _conditions(values: list[Any], *conditions: tuple[str, Sequence[Any]]) -> str:
     """Return an `AND` clause for each condition that has operands, and append the operands to `values`."""
@@ -207,15 +174,6 @@ def _monthly_total_values(rows: Sequence[JournalRow]) -> list[tuple[Any, ...]]:
         key = row.organizer, row.event, row.currency, row.row.day[: len("YYYY-MM")], row.partition
         totals[key] = totals[key].plus(totals_of(row.row))
     return [(*key, *sums) for key, sums in totals.items()]
-
-
-def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
-    return (items[start : start + _ROWS_PER_STATEMENT] for start in range(0, len(items), _ROWS_PER_STATEMENT))
-
-
-async def _insert(run: Run, statement: str, rows: Sequence[tuple[Any, ...]]) -> None:
-    for chunk in _chunks(rows):
-        await run(statement.format(row_placeholders(len(chunk), len(chunk[0]))), *chain.from_iterable(chunk))
 
 
 def _encode_row(stored: JournalRow) -> tuple[Any, ...]:

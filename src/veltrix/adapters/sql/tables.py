@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from functools import lru_cache
 from typing import Any, Protocol, TypeVar
 
 T = TypeVar("T")
@@ -43,6 +44,7 @@ def placeholders(count: int, *, after: int = 0) -> str:
     return f"({', '.join(f'${after + number}' for number in range(1, count + 1))})"
 
 
+@lru_cache(maxsize=256)
 def row_placeholders(rows: int, width: int) -> str:
     """Return the placeholders of several rows, such as `($1, $2), ($3, $4)`."""
     return ", ".join(placeholders(width, after=row * width) for row in range(rows))

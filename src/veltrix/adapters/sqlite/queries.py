@@ -15,6 +15,7 @@ decision's log offset or the fact's sequence number. `id & NUMBER_MASK` extracts
 from __future__ import annotations
 
 import asyncio
+import json
 import sqlite3
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import closing
@@ -113,6 +114,7 @@ SELECT f.data FROM decisions AS d CROSS JOIN facts AS f
 WHERE d.organizer = ?1 AND d.partition = ?2 AND d.first_seq + d.facts > ?3 AND d.facts > 0
 ORDER BY d.first_seq + d.facts, f.id LIMIT ?4
 """
+_FACTS_AT: Final = "SELECT data FROM facts WHERE id IN (SELECT value FROM json_each(?)) ORDER BY id"
 _FACTS: Final = "SELECT data FROM facts WHERE id > ? AND id <= ? ORDER BY id LIMIT ?"
 _COMMIT_TIME: Final = "SELECT committed_ms FROM decisions WHERE id = ?"
 _PUBLISH_TIME: Final = "SELECT at_ms FROM published WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 1"
@@ -331,6 +333,10 @@ class SqliteQueries:
         with self._snapshots.read() as connection:
             rows = connection.execute(_FACTS, (after, last, limit)).fetchall()
         return [fact_of(data) for (data,) in rows]
+
+    async def facts_at(self, partition: int, seqs: Sequence[int]) -> list[NumberedFact]:
+        ids = json.dumps([row_id_of(partition, seq) for seq in seqs])
+        return [fact_of(data) for (data,) in self._snapshots.rows(_FACTS_AT, (ids,))]
 
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int

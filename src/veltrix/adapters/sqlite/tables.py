@@ -86,7 +86,7 @@ class DocumentsFile(TablesFile):
 
 
 class JournalFile(TablesFile):
-    """The file of the journal, which records movements of money."""
+    """The file of the journal, which records movements of money, and of the order rows."""
 
     kind = DatabaseKind("journal", application_id=0x56_4C_54_0A, version=1, schema="journal")
 
@@ -106,4 +106,5 @@ class OutreachFile(TablesFile):
 @lru_cache(maxsize=256)
 def _to_sqlite(statement: str) -> str:
     """Translate a PostgreSQL statement: `$1` becomes `?1`, and schema prefixes are removed."""
+    statement = statement.replace("string_agg(", "group_concat(")  # the only name before SQLite 3.44
     return re.sub(r"\b(registration|outreach)\.", "", statement).replace("$", "?")

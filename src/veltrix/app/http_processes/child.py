@@ -18,6 +18,7 @@ from typing import Any
 
 from veltrix.adapters.memory import MemoryFeed
 from veltrix.adapters.sql.journal import SqlJournal
+from veltrix.adapters.sql.order_rows import SqlOrderRows
 from veltrix.adapters.sqlite import DocumentsFile, JournalFile
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.children.bootstrap import (
@@ -204,7 +205,7 @@ async def _open_ports(
     documents_file = DocumentsFile.for_reading(config.data.directory / "documents.db")
     stack.push_async_callback(documents_file.close)
     documents: Any = SharedDocuments(link, documents_file, config.data.directory)
-    journal = SqlJournal(await JournalFile.open(config.data.directory / "journal.db"))
+    journal = await JournalFile.open(config.data.directory / "journal.db")
     stack.push_async_callback(journal.close)
 
     def remote(name: str) -> Any:
@@ -218,7 +219,8 @@ async def _open_ports(
         replies=replies,
         access=remote("access"),
         documents=documents,
-        journal=journal,
+        journal=SqlJournal(journal),
+        order_rows=SqlOrderRows(journal),
         members=remote("members"),
         notification_settings=remote("notification_settings"),
         deliveries=remote("deliveries"),

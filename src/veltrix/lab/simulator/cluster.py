@@ -24,6 +24,7 @@ from veltrix.adapters.memory import (
     MemoryMailbox,
     MemoryNotices,
     MemoryNotificationSettings,
+    MemoryOrderRows,
     MemoryVault,
 )
 from veltrix.adapters.memory.notice_rows import NoticeEntry
@@ -349,6 +350,7 @@ class Cluster:
             access=self.access,
             documents=MemoryDocuments() if shop is None else shop.documents,
             journal=MemoryJournal() if shop is None else shop.journal,
+            order_rows=MemoryOrderRows() if shop is None else shop.order_rows,
             clock=clock,
             entropy=entropy,
         )

@@ -288,6 +288,9 @@ class SimLedger:
         """Return the decisions that name a person."""
         return await self._read(lambda ledger: ledger.history(event, person, after, limit))
 
+    async def facts_at(self, partition: int, seqs: Sequence[int]) -> list[NumberedFact]:
+        return await self._read(lambda ledger: ledger.facts_at(partition, seqs))
+
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int
     ) -> list[NumberedFact]:

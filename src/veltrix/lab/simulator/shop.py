@@ -14,7 +14,7 @@ from typing import Any, Final, cast
 
 from msgspec import UNSET
 
-from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
+from veltrix.adapters.memory import MemoryDocuments, MemoryJournal, MemoryOrderRows
 from veltrix.adapters.memory.members import MemoryMembers
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
@@ -36,6 +36,7 @@ from veltrix.lab.simulator.workload import ask_until_answered
 from veltrix.ports.documents import Documents
 from veltrix.ports.journal import Cursor, JournalStore
 from veltrix.ports.members import Members
+from veltrix.ports.order_rows import OrderRowStore
 from veltrix.ports.payment_provider import PaymentProvider, ProviderPaymentState, RefundState
 from veltrix.ports.queries import Queries
 from veltrix.records.store import RecordStore
@@ -100,6 +101,7 @@ class Shop:
         self.documents = cast(Documents, RemoteAdapter(network, servers["documents"], self.stored_documents))
         self.stored_journal = MemoryJournal()
         self.journal = cast(JournalStore, RemoteAdapter(network, servers["documents"], self.stored_journal))
+        self.order_rows = cast(OrderRowStore, RemoteAdapter(network, servers["documents"], MemoryOrderRows()))
         self.members = cast(Members, RemoteAdapter(network, servers["documents"], MemoryMembers()))
         provider = RemoteAdapter(network, servers["provider"], self.provider)
         self.providers = {"stripe": cast(PaymentProvider, provider)}

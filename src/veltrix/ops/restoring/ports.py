@@ -8,6 +8,8 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from veltrix.adapters.isolation import Processes
 from veltrix.adapters.memory import MemoryFeed
 from veltrix.adapters.sql.journal import SqlJournal
+from veltrix.adapters.sql.order_rows import SqlOrderRows
+from veltrix.adapters.sql.tables import Tables
 from veltrix.adapters.sqlite import JournalFile
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.notification_ports import open_notification_ports
@@ -20,7 +22,6 @@ from veltrix.ops.audit import Step
 from veltrix.ops.restoring.session import RestoreSession, start_restore_session
 from veltrix.ops.rules_pin import pinned_version
 from veltrix.ports.feed import Replies
-from veltrix.ports.journal import JournalStore
 from veltrix.ports.log import Log
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import Ports
@@ -39,7 +40,7 @@ async def opened_session(
     and read keys.
     """
     async with AsyncExitStack() as stack:
-        journal: JournalStore
+        journal: Tables
         if config.clustered:
             from veltrix.adapters.postgres import PostgresLedger, PostgresTables, PostgresVault
             from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
@@ -47,10 +48,10 @@ async def opened_session(
             connection_args = config, "veltrix-restore", REGISTRATION_ROLE, stack
             postgres = await open_postgres(*connection_args)
             queries = PostgresLedger(postgres)
-            journal = SqlJournal(PostgresTables(postgres))
+            journal = PostgresTables(postgres)
             vault = PostgresVault(await open_postgres(*connection_args, vault=True))
         else:
-            journal = SqlJournal(await JournalFile.open(config.data.directory / "journal.db"))
+            journal = await JournalFile.open(config.data.directory / "journal.db")
             stack.push_async_callback(journal.close)
         ports = Ports(
             log=log,
@@ -62,7 +63,8 @@ async def opened_session(
             clock=SystemClock(),
             entropy=SystemEntropy(),
             documents=await stack.enter_async_context(stores.documents(config)),
-            journal=journal,
+            journal=SqlJournal(journal),
+            order_rows=SqlOrderRows(journal),
         )
         providers = payment_providers_of(config)
         for provider in providers.values():

@@ -49,6 +49,7 @@ def fact_follower(
         on_fact=(
             base.cache_updates.apply,
             base.journal.apply_fact,
+            base.orders.writer.apply_fact,
             *(reaction.apply_fact for reaction in reactions),
             features.draw_worker.apply_fact,
             features.tasks.list.apply_fact,
@@ -59,6 +60,7 @@ def fact_follower(
         on_loss=(
             base.cache_updates.invalidate_partition,
             base.journal.reset_partition,
+            base.orders.writer.reset_partition,
             *(reaction.reset_partition for reaction in reactions),
             lambda _partition: features.draw_worker.rescan(),
             lambda _partition: registrations.seats.refresh_all(),
@@ -66,5 +68,5 @@ def fact_follower(
             registrations.changes.reset_partition,
             features.door_lists.reset_partition,
         ),
-        on_head=[reaction.note_head for reaction in reactions],
+        on_head=[reader.note_head for reader in (base.orders.writer, *reactions)],
     )

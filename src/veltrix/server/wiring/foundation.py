@@ -85,6 +85,7 @@ from veltrix.records.statement_times import StatementTimeStore
 from veltrix.records.withheld_mails import WithheldMailStore
 from veltrix.registrations.bounced_mail import BounceAwarePeopleSearch
 from veltrix.registrations.live.queue_position import WatchersByPartition
+from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.registrations.people_index import PeopleIndex
 from veltrix.registrations.rows import RegistrationRows
 from veltrix.series.passes.visits import VisitStore
@@ -234,6 +235,7 @@ class Foundation:
         self.event_cache = EventCache(ports.queries, ports.vault, consistent_reads=self.reads)
         self.waitlists = WaitlistPositions(ports.queries)
         self.cache_updates = CacheUpdates(self.event_cache, self.waitlists)
+        self.orders = OrderRows(ports.order_rows, ports.queries, ports.log.identity.partitions, ports.clock)
         people = externals.people or PeopleIndex(ports.queries, ports.vault, stores.notes)
         self.people = BounceAwarePeopleSearch(people, self.notification, ports.queries)
 

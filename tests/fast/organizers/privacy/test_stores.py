@@ -65,6 +65,7 @@ EXEMPT_STORES_BY_REASON = {
         refund-unsent stall statement_time task_review task_snapshots turn event-with-pins
         coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states
         journal.journal_totals log.identity ledger.spots
+        journal.order_cursors journal.order_events journal.order_movements journal.order_totals
         ledger.partitions ledger.counters ledger.pools ledger.published outreach.revisions notices.positions
         notices.jobs notices.holds notices.mail_usage notices.targets notices.progress
     """,
@@ -85,6 +86,7 @@ EXEMPT_STORES_BY_REASON = {
         notices.notices notices.recipients notices.listed notices.attempts notices.bounces
         outreach.suppressions
     """,
+    "repeats the ledger's keyed hash of the address while an order is active": "journal.order_rows",
     "has keyed hashes for a day, to protect the owner of the address": "mail-count withheld-receipt",
     "has keyed hashes for 30 days, for the same purpose": "combined-mail lifted-mail-limit",
     "has ids and a keyed hash that only the sender of the key can reproduce, and expires": "idempotency-key",

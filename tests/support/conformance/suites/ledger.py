@@ -155,6 +155,8 @@ async def test_an_organizers_facts_are_read_from_any_position(ledger: AdapterUnd
     await owner.create_registration(event)
     assert len((await owner.decide(owner.envelope(Cancel(first.id), event))).facts) == 2
     facts = await ledger.adapter.facts(1, after_seq=0, limit=100)
+    assert await ledger.adapter.facts_at(1, [4, 99, 1]) == [facts[0], facts[3]]
+    assert await ledger.adapter.facts_at(1, []) == await ledger.adapter.facts_at(7, [1]) == []
     for organizer, after_seq, limit in product((ORGANIZER, "other"), range(len(facts) + 1), (1, 2, 100)):
         expected = [numbered for numbered in facts[after_seq:] if numbered.fact.organizer == organizer]
         assert (

@@ -50,3 +50,59 @@ CREATE TABLE journal_states (
     content BLOB NOT NULL,
     PRIMARY KEY (partition, subject)
 ) STRICT;
+
+-- The last fact of each partition that the order rows include.
+CREATE TABLE order_cursors (
+    partition INTEGER PRIMARY KEY,
+    seq INTEGER NOT NULL,
+    mark TEXT NOT NULL
+) STRICT;
+
+-- The last fact of each event. `terms` is NULL if the event is deleted.
+CREATE TABLE order_events (
+    event TEXT PRIMARY KEY,
+    organizer TEXT NOT NULL,
+    partition INTEGER NOT NULL,
+    seq INTEGER NOT NULL,
+    terms BLOB
+) STRICT;
+CREATE INDEX order_events_by_terms ON order_events (organizer, terms, event);
+
+-- One row for each registration. Bit 1 of `labels` marks an outdated row.
+CREATE TABLE order_rows (
+    registration TEXT PRIMARY KEY,
+    event TEXT NOT NULL,
+    seq INTEGER NOT NULL,
+    arrival INTEGER NOT NULL,
+    labels INTEGER NOT NULL,
+    person TEXT NOT NULL,
+    figures BLOB NOT NULL
+) STRICT;
+CREATE INDEX order_rows_by_arrival ON order_rows (event, arrival, labels);
+CREATE INDEX order_rows_by_person ON order_rows (event, person) WHERE person <> '';
+CREATE INDEX order_rows_outdated ON order_rows (event) WHERE (labels & 1) = 1;
+
+-- The payments and sent refunds of each registration. The parts of one payment share their `key`.
+CREATE TABLE order_movements (
+    registration TEXT NOT NULL,
+    number INTEGER NOT NULL,
+    event TEXT NOT NULL,
+    arrival INTEGER NOT NULL,
+    key TEXT NOT NULL,
+    at_ms INTEGER NOT NULL,
+    amount_minor INTEGER NOT NULL,
+    content BLOB NOT NULL,
+    PRIMARY KEY (registration, number)
+) STRICT;
+CREATE INDEX order_movements_by_time ON order_movements (event, at_ms, registration);
+CREATE INDEX order_movements_by_key ON order_movements (event, key);
+
+-- What the `figures` of an event's rows add up to. It changes in the same transaction.
+CREATE TABLE order_totals (
+    event TEXT NOT NULL,
+    name TEXT NOT NULL,
+    organizer TEXT NOT NULL,
+    amount INTEGER NOT NULL,
+    PRIMARY KEY (event, name)
+) STRICT;
+CREATE INDEX order_totals_by_name ON order_totals (organizer, name) WHERE amount > 0;

@@ -1,0 +1,105 @@
+"""The in-memory store of order rows."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from operator import attrgetter
+
+from veltrix.domain.identifiers import partition_of
+from veltrix.ports.errors import Unavailable
+from veltrix.ports.journal import Cursor
+from veltrix.ports.order_rows import (
+    EventChanges,
+    EventTerms,
+    Label,
+    Movement,
+    OrderRow,
+    count_duplicates,
+    merged_movements,
+)
+
+
+class MemoryOrderRows:
+    def __init__(self) -> None:
+        self._cursors: dict[int, Cursor] = {}
+        self._events: dict[str, EventChanges] = {}
+        self._rows = defaultdict[str, dict[str, OrderRow]](dict)
+        self._totals = defaultdict[str, Counter[str]](Counter)
+        self._outdated: list[str] = []
+        """The events that may have outdated rows."""
+        self._closed = False
+
+    async def cursors(self) -> Mapping[int, Cursor]:
+        if self._closed:
+            raise Unavailable("the store is closed")
+        return dict(self._cursors)
+
+    async def write(
+        self, partition: int, before: Cursor, after: Cursor, changes: Sequence[EventChanges]
+    ) -> bool:
+        if self._cursors.get(partition, Cursor()) != before:
+            return False
+        self._cursors[partition] = after
+        for change in changes:
+            self._events[change.event] = change
+            rows, totals = self._rows[change.event], self._totals[change.event]
+            for row in self._labelled(change.event, change.outdated) if change.outdated else ():
+                rows[row.registration] = row._replace(labels=row.labels | Label.OUTDATED)
+            for row in change.rows:
+                if old := rows.get(row.registration):
+                    totals.subtract(old.figures)
+                totals.update(row.figures)
+                rows[row.registration] = row
+            if change.outdated:
+                self._outdated.append(change.event)
+        return True
+
+    async def reset(self, partition: int, before: Cursor) -> bool:
+        if self._cursors.get(partition) != before:
+            return False
+        del self._cursors[partition]
+        for event in [event for event in self._events if partition_of(event) == partition]:
+            del self._events[event], self._rows[event], self._totals[event]
+        return True
+
+    async def event_seqs(self, events: Collection[str]) -> list[int]:
+        return [self._events[event].seq for event in events if event in self._events]
+
+    async def outdated_events(self) -> dict[str, str]:
+        self._outdated = [event for event in self._outdated if self._labelled(event, Label.OUTDATED)]
+        return {event: self._events[event].organizer for event in self._outdated}
+
+    async def totals(self, event: str) -> dict[str, int]:
+        return dict(+self._totals[event])
+
+    async def select(self, event: str, labels: Label, offset: int, limit: int) -> dict[str, int]:
+        rows = sorted(self._labelled(event, labels), key=attrgetter("arrival", "registration"), reverse=True)
+        return {row.registration: row.seq for row in rows[offset : offset + limit]}
+
+    async def duplicates(self, event: str) -> int:
+        return count_duplicates(self._rows[event].values())
+
+    async def movements(self, event: str, limit: int) -> tuple[list[Movement], int]:
+        movements = merged_movements(self._rows[event].values())
+        return movements[:limit], len(movements)
+
+    async def events_with(self, organizer: str, figures: Collection[str]) -> list[str]:
+        return sorted(
+            event
+            for event, stored in self._events.items()
+            if stored.organizer == organizer and any(self._totals[event][name] > 0 for name in figures)
+        )
+
+    async def event_terms(self, organizer: str) -> dict[str, EventTerms]:
+        return {
+            event: stored.terms
+            for event, stored in sorted(self._events.items())
+            if stored.organizer == organizer and stored.terms
+        }
+
+    async def close(self) -> None:
+        self._closed = True
+
+    def _labelled(self, event: str, labels: Label) -> list[OrderRow]:
+        return [row for row in self._rows[event].values() if row.labels & labels]

@@ -1,0 +1,64 @@
+"""What the SQL stores that are derived from facts share: their cursors, and inserts of many rows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain
+from typing import Any, Final, TypeVar
+
+from veltrix.adapters.sql.tables import Run, Tables, row_placeholders
+from veltrix.ports.journal import Cursor
+
+T = TypeVar("T")
+
+_ROWS_PER_STATEMENT: Final = 50
+_INSERT_CURSOR: Final = """
+INSERT INTO {} (partition, seq, mark) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING RETURNING seq
+"""
+_MOVE_CURSOR: Final = """
+UPDATE {} SET seq = $2, mark = $3 WHERE partition = $1 AND seq = $4 AND mark = $5 RETURNING seq
+"""
+_DELETE_CURSOR: Final = "DELETE FROM {} WHERE partition = $1 AND seq = $2 AND mark = $3 RETURNING seq"
+
+
+class DerivedStore:
+    """A store with a cursor for each partition. Changing a cursor locks out the partition's other writers."""
+
+    _cursor_table: str
+    _deletions: Sequence[str]
+    """The statements that delete the data of partition $1."""
+
+    def __init__(self, tables: Tables) -> None:
+        self._tables = tables
+
+    async def cursors(self) -> Mapping[int, Cursor]:
+        rows = await self._tables.read(f"SELECT partition, seq, mark FROM {self._cursor_table}")
+        return {partition: Cursor(seq, mark) for partition, seq, mark in rows}
+
+    async def reset(self, partition: int, before: Cursor) -> bool:
+        async def delete(run: Run) -> bool:
+            if not await run(_DELETE_CURSOR.format(self._cursor_table), partition, *before):
+                return False
+            for statement in self._deletions:
+                await run(statement, partition)
+            return True
+
+        return await self._tables.transaction(delete)
+
+    async def close(self) -> None:
+        await self._tables.close()
+
+    async def _move_cursor(self, run: Run, partition: int, before: Cursor, after: Cursor) -> bool:
+        if before.seq:
+            return bool(await run(_MOVE_CURSOR.format(self._cursor_table), partition, *after, *before))
+        return bool(await run(_INSERT_CURSOR.format(self._cursor_table), partition, *after))
+
+
+def chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    return (items[start : start + _ROWS_PER_STATEMENT] for start in range(0, len(items), _ROWS_PER_STATEMENT))
+
+
+async def insert_rows(run: Run, statement: str, rows: Sequence[tuple[Any, ...]]) -> None:
+    """Run a statement with `VALUES {}` for all rows."""
+    for chunk in chunks(rows):
+        await run(statement.format(row_placeholders(len(chunk), len(chunk[0]))), *chain.from_iterable(chunk))

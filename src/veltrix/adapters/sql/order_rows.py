@@ -1,0 +1,173 @@
+"""The SQL store of order rows."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import Final
+
+from msgspec import json
+
+from veltrix.adapters.sql.derived import DerivedStore, chunks, insert_rows
+from veltrix.adapters.sql.tables import Run, placeholders
+from veltrix.ports.journal import Cursor
+from veltrix.ports.order_rows import EventChanges, EventTerms, Label, Movement, sum_figures
+
+_PUT_EVENTS: Final = """
+INSERT INTO registration.order_events (event, organizer, partition, seq, terms) VALUES {}
+ON CONFLICT (event) DO UPDATE SET seq = excluded.seq, terms = excluded.terms
+"""
+_OUTDATE: Final = """
+UPDATE registration.order_rows SET labels = labels | 1 WHERE event = $1 AND (labels & $2) <> 0
+"""
+_DELETE_ROWS: Final = "DELETE FROM registration.order_rows WHERE registration IN {} RETURNING figures"
+_DELETE_MOVEMENTS: Final = "DELETE FROM registration.order_movements WHERE registration IN {}"
+_ADD_ROWS: Final = """
+INSERT INTO registration.order_rows (event, registration, seq, arrival, labels, person, figures) VALUES {}
+"""
+_ADD_MOVEMENTS: Final = """
+INSERT INTO registration.order_movements
+    (event, registration, arrival, number, key, at_ms, amount_minor, content)
+VALUES {}
+"""
+_ADD_TOTALS: Final = """
+INSERT INTO registration.order_totals AS stored (event, organizer, name, amount) VALUES {}
+ON CONFLICT (event, name) DO UPDATE SET amount = stored.amount + excluded.amount
+"""
+_EVENT_SEQS: Final = "SELECT seq FROM registration.order_events WHERE event IN {}"
+_OUTDATED_EVENTS: Final = """
+SELECT event, organizer FROM registration.order_events
+WHERE event IN (SELECT event FROM registration.order_rows WHERE (labels & 1) = 1)
+"""
+_TOTALS: Final = "SELECT name, amount FROM registration.order_totals WHERE event = $1 AND amount > 0"
+_SELECT: Final = """
+SELECT registration, seq FROM registration.order_rows WHERE event = $1 AND (labels & $2) <> 0
+ORDER BY arrival DESC, registration DESC LIMIT $3 OFFSET $4
+"""
+_DUPLICATES: Final = """
+SELECT coalesce(sum(orders), 0) FROM (
+    SELECT count(*) AS orders FROM registration.order_rows WHERE event = $1 AND person <> ''
+    GROUP BY person HAVING count(*) > 1
+) AS people
+"""
+_PARTS: Final = "FROM registration.order_movements AS part WHERE part.event = $1 AND part.key = listed.key"
+_MOVEMENTS: Final = f"""
+SELECT content, (SELECT sum(amount_minor) {_PARTS}) FROM registration.order_movements AS listed
+WHERE event = $1 AND (registration, number) = (
+    SELECT registration, number {_PARTS} ORDER BY arrival, registration, number LIMIT 1
+)
+ORDER BY at_ms DESC, registration DESC, number LIMIT $2
+"""
+_COUNT_MOVEMENTS: Final = "SELECT count(DISTINCT key) FROM registration.order_movements WHERE event = $1"
+_EVENTS_WITH: Final = """
+SELECT event FROM registration.order_totals WHERE organizer = $1 AND name IN {} AND amount > 0
+"""
+_EVENT_TERMS: Final = """
+SELECT terms, string_agg(event, ' ') FROM registration.order_events
+WHERE organizer = $1 AND terms IS NOT NULL GROUP BY terms
+"""
+
+
+class SqlOrderRows(DerivedStore):
+    _cursor_table = "registration.order_cursors"
+    _deletions = tuple(
+        f"DELETE FROM registration.{table} "
+        "WHERE event IN (SELECT event FROM registration.order_events WHERE partition = $1)"
+        for table in ("order_rows", "order_movements", "order_totals", "order_events")
+    )
+
+    async def write(
+        self, partition: int, before: Cursor, after: Cursor, changes: Sequence[EventChanges]
+    ) -> bool:
+        events = [
+            (
+                change.event,
+                change.organizer,
+                partition,
+                change.seq,
+                change.terms and json.encode(change.terms),
+            )
+            for change in changes
+        ]
+
+        async def write(run: Run) -> bool:
+            if not await self._move_cursor(run, partition, before, after):
+                return False
+            await insert_rows(run, _PUT_EVENTS, events)
+            for change in changes:
+                if change.outdated:
+                    await run(_OUTDATE, change.event, int(change.outdated))
+                await _replace_rows(run, change)
+            return True
+
+        return await self._tables.transaction(write)
+
+    async def event_seqs(self, events: Collection[str]) -> list[int]:
+        return [
+            seq
+            for chunk in chunks(list(events))
+            for (seq,) in await self._tables.read(_EVENT_SEQS.format(placeholders(len(chunk))), *chunk)
+        ]
+
+    async def outdated_events(self) -> dict[str, str]:
+        return dict(await self._tables.read(_OUTDATED_EVENTS))
+
+    async def totals(self, event: str) -> dict[str, int]:
+        return dict(await self._tables.read(_TOTALS, event))
+
+    async def select(self, event: str, labels: Label, offset: int, limit: int) -> dict[str, int]:
+        return dict(await self._tables.read(_SELECT, event, int(labels), limit, offset))
+
+    async def duplicates(self, event: str) -> int:
+        ((count,),) = await self._tables.read(_DUPLICATES, event)
+        return int(count)
+
+    async def movements(self, event: str, limit: int) -> tuple[list[Movement], int]:
+        movements = [
+            replace(json.decode(content, type=Movement), amount_minor=int(amount_minor))
+            for content, amount_minor in await self._tables.read(_MOVEMENTS, event, limit)
+        ]
+        ((count,),) = await self._tables.read(_COUNT_MOVEMENTS, event)
+        return movements, count
+
+    async def events_with(self, organizer: str, figures: Collection[str]) -> list[str]:
+        query = _EVENTS_WITH.format(placeholders(len(figures), after=1))
+        return sorted({event for (event,) in await self._tables.read(query, organizer, *figures)})
+
+    async def event_terms(self, organizer: str) -> dict[str, EventTerms]:
+        terms: dict[str, EventTerms] = {}
+        for content, events in await self._tables.read(_EVENT_TERMS, organizer):
+            terms |= dict.fromkeys(events.split(), json.decode(content, type=EventTerms))
+        return dict(sorted(terms.items()))
+
+
+async def _replace_rows(run: Run, change: EventChanges) -> None:
+    """Store an event's changed rows, and add the difference from their predecessors to the totals."""
+    event = change.event
+    difference = sum_figures(row.figures for row in change.rows)
+    for ids in chunks([row.registration for row in change.rows]):
+        if replaced := await run(_DELETE_ROWS.format(placeholders(len(ids))), *ids):
+            difference.subtract(sum_figures(json.decode(figures) for (figures,) in replaced))
+            await run(_DELETE_MOVEMENTS.format(placeholders(len(ids))), *ids)
+    rows = [
+        (event, row.registration, row.seq, row.arrival, int(row.labels), row.person, json.encode(row.figures))
+        for row in change.rows
+    ]
+    movements = [
+        (
+            event,
+            row.registration,
+            row.arrival,
+            number,
+            part.key,
+            part.at_ms,
+            part.amount_minor,
+            json.encode(part),
+        )
+        for row in change.rows
+        for number, part in enumerate(row.movements)
+    ]
+    totals = [(event, change.organizer, name, amount) for name, amount in difference.items() if amount]
+    await insert_rows(run, _ADD_ROWS, rows)
+    await insert_rows(run, _ADD_MOVEMENTS, movements)
+    await insert_rows(run, _ADD_TOTALS, totals)

@@ -1,0 +1,121 @@
+"""Writes the order rows from the ledger's facts, in the same transaction as its cursor.
+
+Rows depend only on the facts up to the cursor, so all processes compute the same rows, and a rebuild does
+too. A change of an event can affect any number of rows. It only marks them, and `refresh` then replaces them
+a page at a time.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.identifiers import partition_of
+from veltrix.domain.orders.registration import Registration
+from veltrix.observability.logging import get_logger
+from veltrix.ports.errors import Unavailable
+from veltrix.ports.journal import Cursor
+from veltrix.ports.order_rows import EventChanges, EventTerms, Label, OrderRowStore
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.records.fact_reader import FactReader, Throttle, cursor_at, yield_to_event_loop
+from veltrix.registrations.order_rows.figures import order_row, rows_outdated_by
+
+_log = get_logger("registration")
+
+
+class OrderRowWriter(FactReader[int]):
+    def __init__(self, store: OrderRowStore, queries: Queries, partitions: int, clock: Clock) -> None:
+        delay_s = limits.ORDER_ROWS_DELAY_S
+        failure_log = _log.backoff("order_rows_not_stored", delay_s, limits.READER_RETRY_MAX_S)
+        super().__init__(queries, clock, partitions, _seq_if_relevant, delay_s, failure_log)
+        self._rows = store
+        self._takeover_s = 0.0  # a page that waits for the rows writes them itself
+
+    async def refresh(self, event: str, throttle: Throttle = yield_to_event_loop) -> None:
+        """Replace the event's outdated rows."""
+        partition = partition_of(event)
+        while True:
+            async with self._write_lock:
+                cursor = await self._verified_cursor(partition)
+                outdated = await self._rows.select(event, Label.OUTDATED, 0, limits.READER_PAGE_FACTS)
+                if not outdated:
+                    return
+                facts = await read_facts(self._queries, partition, outdated.values())
+                await self._rows.write(partition, cursor, cursor, await self._changes(partition, facts))
+            await throttle()
+
+    async def _process_due_partitions(self, throttle: Throttle) -> None:
+        await super()._process_due_partitions(throttle)
+        for event in await self._rows.outdated_events():
+            if self._writer_states[partition_of(event)].is_writer:
+                await self.refresh(event, throttle)
+
+    async def _cursors(self) -> Mapping[int, Cursor]:
+        return await self._rows.cursors()
+
+    async def _store(self, cursor: Cursor, facts: Sequence[NumberedFact], last: NumberedFact) -> bool:
+        changes = await self._changes(last.partition, facts)
+        return await self._rows.write(last.partition, cursor, cursor_at(last), changes)
+
+    async def _reset(self, partition: int, cursor: Cursor) -> None:
+        await self._rows.reset(partition, cursor)
+
+    async def _changes(self, partition: int, facts: Sequence[NumberedFact]) -> list[EventChanges]:
+        event_seqs = await self._rows.event_seqs(sorted({numbered.fact.event for numbered in facts}))
+        stored_facts = await read_facts(self._queries, partition, event_seqs)
+        stored_events = {numbered.fact.event: numbered.fact.event_after for numbered in stored_facts}
+        event_facts = {
+            numbered.fact.event: numbered
+            for numbered in sorted([*stored_facts, *facts], key=lambda numbered: numbered.seq)
+            if numbered.fact.event_after
+        }
+        orders = defaultdict[str, dict[str, tuple[Registration, int]]](dict)
+        for numbered in facts:
+            if registration := numbered.fact.registration:
+                orders[registration.event][registration.id] = registration, numbered.seq
+        changes = []
+        for event_id, numbered in event_facts.items():
+            before, event = stored_events.get(event_id), numbered.fact.event_after
+            assert event is not None, "only facts with an event were kept"
+            terms = None if numbered.fact.kind is FactKind.EVENT_DELETED else _terms_of(event)
+            outdated = rows_outdated_by(before, event) if before and numbered.seq not in event_seqs else None
+            rows = [order_row(event, registration, seq) for registration, seq in orders[event_id].values()]
+            changes.append(EventChanges(event_id, event.organizer, numbered.seq, terms, outdated, rows))
+        return changes
+
+
+def _seq_if_relevant(numbered: NumberedFact) -> int | None:
+    """Give each fact its own subject, so that the rows are complete wherever the cursor stops.
+
+    A refused registration has no row, as in the ledger.
+    """
+    return None if numbered.fact.kind is FactKind.REGISTRATION_REFUSED else numbered.seq
+
+
+async def read_facts(queries: Queries, partition: int, seqs: Collection[int]) -> list[NumberedFact]:
+    """Return the facts that rows point to. Raises `Unavailable` if one is missing, as during a failover."""
+    facts = await queries.facts_at(partition, list(seqs))
+    if len(facts) < len(seqs):
+        raise Unavailable(f"the ledger does not show all facts of partition {partition} yet")
+    return facts
+
+
+def currency_of(event: Event) -> str:
+    return next(
+        (ticket_type.currency for ticket_type in event.spec.categories if ticket_type.price_minor), "EUR"
+    )
+
+
+def _terms_of(event: Event) -> EventTerms:
+    spec, payment = event.spec, event.spec.payment
+    return EventTerms(
+        currency=currency_of(event),
+        iban=payment.transfer.iban if payment and payment.transfer else "",
+        time_zone=spec.time_zone,
+        takes_payments=payment is not None,
+        is_current=event.status in (EventStatus.OPEN, EventStatus.CLOSED),
+    )

@@ -1,0 +1,3 @@
+"""Conformance tests of `OrderRowStore`, on the adapters that need no server."""
+
+from tests.support.conformance.suites.order_rows import *  # noqa: F403 - pytest collects the tests from here

@@ -1,0 +1,118 @@
+"""Conformance tests for `OrderRowStore`."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from veltrix.domain.accounts.journal import EntryKind
+from veltrix.ports.errors import Unavailable
+from veltrix.ports.journal import Cursor
+from veltrix.ports.order_rows import EventChanges, EventTerms, Label, Movement, OrderRow
+
+GALA, TALK, FAIR = (f"evt_{number:012x}{partition:04x}{0:016x}" for number, partition in enumerate((0, 0, 1)))
+TERMS = EventTerms("EUR", "DE89370400440532013000", "Europe/Berlin", takes_payments=True, is_current=True)
+FIRST, SECOND = Cursor(9, "first"), Cursor(19, "second")
+
+
+def payment(registration, payment_id, amount_minor, at_ms):
+    return Movement(registration, "transfer", amount_minor, at_ms, "reference", payment_id, "", ("ord_1",))
+
+
+ADA = OrderRow("reg_c", 3, 2**50, Label.PAID, "ada", {"paid": 2**40}, [payment("reg_c", "pay_1", 2**40, 5)])
+BO = OrderRow("reg_a", 4, 2**50 + 1, Label.DUE | Label.HELD, "bo", {"due": 7})
+ADA_AGAIN = OrderRow("reg_b", 5, 2**50 + 2, Label.DUE, "ada", {"due": 1})
+
+
+def gala(*rows, outdated=None):
+    return [EventChanges(GALA, "acme", 1, TERMS, outdated, list(rows))]
+
+
+@pytest.fixture
+async def rows(order_row_store):
+    store = order_row_store.adapter
+    fair = EventChanges(FAIR, "other", 7, TERMS, rows=[BO._replace(registration="reg_x")])
+    assert await store.write(
+        0, Cursor(), FIRST, [EventChanges(TALK, "acme", 2, TERMS), *gala(BO, ADA, ADA_AGAIN)]
+    )
+    assert await store.write(1, Cursor(), FIRST, [fair])
+    return store
+
+
+async def test_rows_are_selected_by_any_label_and_the_latest_arrival_is_first(rows):
+    assert list(await rows.select(GALA, Label.DUE | Label.PAID, 0, 2**63 - 1)) == ["reg_b", "reg_a", "reg_c"]
+    assert await rows.select(GALA, Label.DUE | Label.PAID, 1, 1) == {"reg_a": 4}
+    assert await rows.select(GALA, Label.PAID, 0, 9) == {"reg_c": 3}
+    assert await rows.select(TALK, Label.DUE, 0, 9) == {}
+
+
+async def test_a_replaced_row_leaves_totals_duplicates_and_movements(rows):
+    assert (await rows.totals(GALA), await rows.duplicates(GALA)) == ({"paid": 2**40, "due": 8}, 2)
+    assert await rows.events_with("acme", ["paid", "due"]) == [GALA]
+    deleted = OrderRow(ADA.registration, 10, ADA.arrival, Label(0), "", {})
+    assert await rows.write(0, FIRST, SECOND, gala(deleted, BO._replace(person="", figures={"due": 2})))
+    assert (await rows.totals(GALA), await rows.duplicates(GALA)) == ({"due": 3}, 0)
+    assert await rows.movements(GALA, 9) == ([], 0)
+    assert await rows.events_with("acme", ["paid"]) == []
+
+
+async def test_writing_many_rows_again_does_not_count_them_twice(rows):
+    many = [OrderRow(f"reg_{number}", 10, number, Label.HELD, "", {"held": 1}) for number in range(120)]
+    for _ in range(2):
+        assert await rows.write(0, FIRST, FIRST, gala(*many))
+    assert (await rows.totals(GALA))["held"] == 120
+
+
+async def test_the_parts_of_a_payment_are_listed_once_under_the_first_arrival(rows):
+    refund = replace(payment("reg_a", "pay_1", -2, 6), kind=EntryKind.REFUND)
+    own = payment("reg_a", "pay_2", 4, 6)
+    await rows.write(
+        0, FIRST, SECOND, gala(BO._replace(movements=[payment("reg_a", "pay_1", 3, 5), own, refund]))
+    )
+    assert await rows.movements(GALA, 9) == ([own, refund, payment("reg_c", "pay_1", 2**40 + 3, 5)], 3)
+    assert await rows.movements(GALA, 1) == ([own], 3)
+
+
+async def test_rows_are_outdated_until_they_are_replaced(rows):
+    await rows.write(0, FIRST, SECOND, gala(BO, outdated=Label.DUE))
+    assert await rows.outdated_events() == {GALA: "acme"}
+    assert await rows.select(GALA, Label.OUTDATED, 0, 9) == {"reg_b": 5}
+    await rows.write(0, SECOND, SECOND, gala(ADA_AGAIN))
+    assert await rows.outdated_events() == {}
+
+
+async def test_an_event_has_its_latest_terms_until_it_is_deleted(rows):
+    assert list((await rows.event_terms("acme")).items()) == [(GALA, TERMS), (TALK, TERMS)]
+    ended = TERMS._replace(is_current=False)
+    await rows.write(
+        0, FIRST, SECOND, [EventChanges(GALA, "acme", 11, ended), EventChanges(TALK, "acme", 12, None)]
+    )
+    assert await rows.event_terms("acme") == {GALA: ended}
+    assert sorted(await rows.event_seqs([GALA, TALK, "evt_unknown"])) == [11, 12]
+
+
+async def test_only_one_of_several_writers_at_a_cursor_stores_its_rows(rows):
+    writes = (rows.write(0, FIRST, SECOND, gala(BO._replace(registration=f"reg_{n}"))) for n in range(3))
+    assert sorted(await asyncio.gather(*writes)) == [False, False, True]
+    assert not await rows.write(0, Cursor(), FIRST, gala())
+    assert ((await rows.totals(GALA))["due"], await rows.cursors()) == (15, {0: SECOND, 1: FIRST})
+
+
+async def test_a_reset_empties_only_its_partition(rows):
+    assert not await rows.reset(0, SECOND)
+    assert await rows.reset(0, FIRST)
+    assert (
+        await rows.totals(GALA)
+        == await rows.select(GALA, Label.DUE, 0, 9)
+        == await rows.event_terms("acme")
+        == {}
+    )
+    assert await rows.movements(GALA, 9) == ([], 0)
+    assert (await rows.cursors(), await rows.totals(FAIR)) == ({1: FIRST}, {"due": 7})
+
+
+async def test_closed_order_rows_raise_unavailable(rows):
+    await rows.close()
+    await rows.close()
+    with pytest.raises(Unavailable):
+        await rows.cursors()
