@@ -1,31 +1,29 @@
 """`veltrix audit`: replays the command log and compares the result with the ledger.
 
 The ledger is the database of everything derived from the log: decisions, facts (recorded changes) and current
-state. The replay runs the processing service's code, with the original rules versions, on an empty in-memory
-ledger. It needs no keys for personal data, and reads one snapshot, so the platform can keep running. If the
-log replaced a lost one, the replay starts from a checkpoint (`checkpoint.py`).
+state. The replay runs the processing service's code, with the original rules versions, on an empty ledger.
+It needs no keys for personal data, and reads one snapshot, so the platform can keep running. If the log
+replaced a lost one, the replay starts from a checkpoint (`checkpoint.py`).
 """
 
 from __future__ import annotations
 
-import gc
-from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import aclosing, contextmanager
+from collections.abc import AsyncIterator, Callable
+from contextlib import aclosing
 from dataclasses import asdict, dataclass, field
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import first_offset
-from veltrix.domain.state import PartitionState
 from veltrix.encoding.wire import WireError
-from veltrix.ops.checkpoint import AUDIT_TERM, rebuild_checkpoint
+from veltrix.ops.checkpoint import AUDIT_TERM, bind_partition, rebuild_checkpoint
 from veltrix.ops.draw_audit import DrawAudit
 from veltrix.ops.journal_audit import JournalReport
 from veltrix.ops.vault_audit import VaultReport
 from veltrix.ports.errors import Mismatch, Rejected
-from veltrix.ports.ledger import LedgerRows
+from veltrix.ports.ledger import Ledger, LedgerRows
 from veltrix.ports.log import Log
 from veltrix.processing.batch import decide_batch, forget_touched, read_entries
 from veltrix.processing.loading import load_state
@@ -35,9 +33,13 @@ Row = tuple[str, tuple[object, ...]]
 Step = Callable[[str, int, int], None]
 """A progress callback, called with the name of the current phase, the amount done and the total."""
 OnFact = Callable[[NumberedFact], None]
-_COMMANDS_PER_GC: Final = 20_000
-"""The number of commands between garbage collections. Surviving objects are not scanned again."""
 _ROWS_PER_PROGRESS_REPORT: Final = 1_000
+
+
+class ReplayLedger(Ledger, LedgerRows, Protocol):
+    """The ledger that a replay writes."""
+
+    def row_count(self) -> int: ...
 
 
 class _NoClock:
@@ -102,40 +104,33 @@ class AuditReport:
         return {"verdict": "PASS" if self.passed else "FAIL", **asdict(self)}
 
 
-async def audit(log: Log, ledger: LedgerRows, step: Step, on_fact: OnFact = lambda _: None) -> AuditReport:
-    """Replay and compare. `step` is called with the number of replayed commands, then with that of compared
-    rows. `on_fact` gets every replayed fact.
+async def audit(
+    log: Log,
+    ledger: LedgerRows,
+    step: Step,
+    on_fact: OnFact = lambda _: None,
+    replayed: ReplayLedger | None = None,
+) -> AuditReport:
+    """Replay into the empty ledger `replayed`, or into memory, and compare. `step` is called with the
+    number of replayed commands, then with that of compared rows. `on_fact` gets every replayed fact.
 
     Raises `Mismatch` if the log is shorter than the ledger.
     """
-    async with aclosing(
-        ledger.rows()
-    ) as stored_rows:  # an open generator would fail when the event loop closes
-        with _gc_disabled():
-            return await _replay_and_compare(log, ledger, stored_rows, step, on_fact)
-
-
-@contextmanager
-def _gc_disabled() -> Iterator[None]:
-    """Disable automatic garbage collection, which would rescan the replayed ledger and take a fifth of the
-    time.
-
-    `_replay` collects explicitly.
-    """
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was_enabled:
-            gc.enable()
+    target = replayed or MemoryLedger(clock=_NoClock())
+    # An open generator would fail when the event loop closes.
+    async with aclosing(ledger.rows()) as stored_rows:
+        return await _replay_and_compare(log, ledger, stored_rows, target, step, on_fact)
 
 
 async def _replay_and_compare(
-    log: Log, ledger: LedgerRows, stored_rows: AsyncIterator[Row], step: Step, on_fact: OnFact
+    log: Log,
+    ledger: LedgerRows,
+    stored_rows: AsyncIterator[Row],
+    replayed: ReplayLedger,
+    step: Step,
+    on_fact: OnFact,
 ) -> AuditReport:
     report = AuditReport()
-    replayed = MemoryLedger(clock=_NoClock())
     # Offsets start above 0 only in a log that has replaced a lost one.
     if start_offset := first_offset(log.identity.generation):
         try:
@@ -164,11 +159,11 @@ async def _replay_and_compare(
         )
         report.commands += end - start_offset
     report.partitions = len(end_offsets)
-    replayed_rows = replayed.rows_without_snapshot()
-    for partition_row in partition_rows:
-        if not _compare(report, partition_row, next(replayed_rows, None)):
-            return report
-    await _compare_all(report, row, stored_rows, replayed_rows, replayed.row_count(), step)
+    async with aclosing(replayed.rows()) as replayed_rows:
+        for partition_row in partition_rows:
+            if not _compare(report, partition_row, await anext(replayed_rows, None)):
+                return report
+        await _compare_all(report, row, stored_rows, replayed_rows, replayed.row_count(), step)
     return report
 
 
@@ -178,7 +173,7 @@ def _replay_progress(step: Step, done: int, total: int) -> Callable[[int], None]
 
 async def _replay(
     log: Log,
-    ledger: MemoryLedger,
+    ledger: Ledger,
     partition: int,
     end: int,
     quarantined: dict[int, str],
@@ -186,16 +181,7 @@ async def _replay(
     on_fact: OnFact,
 ) -> None:
     """Decide a partition's records up to `end` into `ledger`."""
-    head = await ledger.rebind(partition, AUDIT_TERM, "audit", log.identity)
-    state = PartitionState(
-        partition,
-        log.identity.generation,
-        head.next_offset,
-        head.log_time_ms,
-        head.rules_version,
-        head.next_seq,
-    )
-    collected_at = head.next_offset
+    state = await bind_partition(ledger, partition, log.identity)
     while state.next_offset < end:
         limit = min(limits.READ_BATCH_MAX, end - state.next_offset)
         records = await log.read(partition, state.next_offset, limit, limits.READ_WAIT_S)
@@ -213,23 +199,20 @@ async def _replay(
         # Drop cached state, to bound memory use.
         forget_touched(state, limits.EVENTS_CACHED)
         progress(state.next_offset)
-        if state.next_offset - collected_at >= _COMMANDS_PER_GC:
-            collected_at = state.next_offset
-            gc.collect(0)  # searches only the objects that were created since the last collection
 
 
 async def _compare_all(
     report: AuditReport,
     first: Row | None,
     stored_rows: AsyncIterator[Row],
-    replayed_rows: Iterator[Row],
+    replayed_rows: AsyncIterator[Row],
     total: int,
     step: Step,
 ) -> None:
     row = first
     done = report.partitions
     while True:
-        replayed_row = next(replayed_rows, None)
+        replayed_row = await anext(replayed_rows, None)
         if row is None and replayed_row is None:
             return
         if not _compare(report, row, replayed_row):

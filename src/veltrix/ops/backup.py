@@ -29,7 +29,8 @@ from veltrix.adapters.sqlite.uploaded_files import FILES, needed_names
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.problems.storage import FAILED_BACKUP, LATEST_BACKUP
 from veltrix.config import Config
-from veltrix.ops.audit import AuditReport, Step, audit
+from veltrix.ops.audit import AuditReport, Step
+from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ports.errors import Mismatch, Unavailable
 
 MANIFEST_FILE: Final = "backup.json"
@@ -224,7 +225,7 @@ async def _audit_copy(directory: Path, step: Step) -> AuditReport:
     try:
         ledger = await SqliteLedger.open(directory / "ledger.db", read_only=True)
         try:
-            return await audit(with_generation_offsets(log), ledger, step)
+            return await audit_on_disk(with_generation_offsets(log), ledger, step, parent=directory)
         finally:
             await ledger.close()
     finally:

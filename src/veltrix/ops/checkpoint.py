@@ -8,8 +8,7 @@ explain, but cannot tell whether the lost commands were decided correctly.
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing
 from dataclasses import replace
 from typing import Final, cast
@@ -21,14 +20,22 @@ from veltrix.domain.commands import KIND_OF
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import first_offset, generation_of
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.state import PartitionState, evolve
-from veltrix.encoding.wire import decode_fact
+from veltrix.domain.state import PartitionState, RequiredKeys, evolve
+from veltrix.ports.errors import Rejected
 from veltrix.ports.ledger import Ledger, LedgerRows, Term
 from veltrix.ports.log import LogIdentity
-from veltrix.processing.batch import STARTS_BATCH, collect_changes
+from veltrix.processing.batch import STARTS_BATCH, collect_changes, forget_touched, merge
 
 AUDIT_TERM: Final = Term(epoch=0, revision=1)
-"""The fencing token with which the audit writes to its in-memory ledger."""
+"""The fencing token with which the audit writes to its own ledger."""
+
+
+async def bind_partition(ledger: Ledger, partition: int, log: LogIdentity) -> PartitionState:
+    """Bind a partition of the audit's ledger to a log, and return the state from which it continues."""
+    head = await ledger.rebind(partition, AUDIT_TERM, "audit", log)
+    return PartitionState(
+        partition, log.generation, head.next_offset, head.log_time_ms, head.rules_version, head.next_seq
+    )
 
 
 async def rebuild_checkpoint(
@@ -39,50 +46,65 @@ async def rebuild_checkpoint(
 
     Raises `Rejected` if decisions or facts have a gap, or violate a constraint.
     """
-    decisions, facts = defaultdict[int, list[Decision]](list), defaultdict[object, list[bytes]](list)
+    count = 0
+    state: PartitionState | None = None
     async with aclosing(source.rows()) as rows:
-        async for table, row in rows:
-            # A fact's row begins (partition, seq, encoded fact), and a decision's row (partition, offset).
-            if table == "facts":
-                facts[row[0]].append(cast(bytes, row[2]))
-            elif table == "decisions" and cast(int, row[1]) < first_offset(log.generation):
-                decision = msgspec.convert(dict(zip(Decision.__match_args__, row, strict=True)), Decision)
-                decisions[decision.partition].append(decision)
-    for partition, partition_decisions in decisions.items():
-        state = PartitionState(partition)
-        for batch in _batches(partition_decisions):
-            lost_log = replace(log, generation=generation_of(batch[0].offset))
-            head = await target.rebind(partition, AUDIT_TERM, "audit", lost_log)
-            state.next_offset, state.log_time_ms = batch[-1].offset + 1, batch[-1].log_time_ms
-            state.next_seq += sum(decision.facts for decision in batch)
-            batch_facts = [
-                decode_fact(data) for data in facts[partition][head.next_seq - 1 : state.next_seq - 1]
-            ]
-            for numbered_fact in batch_facts:
-                # Apply the fact to the partition's state.
-                evolve(state, numbered_fact.fact)
+        async for batch in _batches(rows, first_offset(log.generation)):
+            partition, generation = batch[0].partition, generation_of(batch[0].offset)
+            if state is None or (state.partition, state.generation) != (partition, generation):
+                state = await bind_partition(target, partition, replace(log, generation=generation))
+            fact_count = sum(decision.facts for decision in batch)
+            facts = await source.facts(partition, state.next_seq - 1, fact_count)
+            state.next_seq += fact_count
+            await _apply(state, batch, facts, target)
+            for numbered_fact in facts:
                 on_fact(numbered_fact)
-            await target.commit(
-                collect_changes(
-                    state, AUDIT_TERM, head.next_offset, last_hash="", decisions=batch, facts=batch_facts
-                )
-            )
-    return sum(map(len, decisions.values()))
+            count += len(batch)
+    return count
 
 
-def _batches(decisions: Sequence[Decision]) -> Iterator[list[Decision]]:
-    """Split decisions into batches as processing does: offsets are consecutive, and only the first
-    decision may change an event.
+async def _apply(
+    state: PartitionState, batch: list[Decision], facts: list[NumberedFact], target: Ledger
+) -> None:
+    """Load what the facts change from `target`, apply them, and commit them with their decisions."""
+    events = {numbered.fact.event for numbered in facts}
+    registrations = {numbered.fact.registration.id for numbered in facts if numbered.fact.registration}
+    needs = RequiredKeys(events=events - state.events.keys(), registrations=registrations)
+    merge(state, [], await target.load(state.partition, needs))
+    state.touched |= events
+    for numbered_fact in facts:
+        event = numbered_fact.fact.event
+        if event and state.events[event] is None and numbered_fact.fact.event_after is None:
+            raise Rejected(f"fact {numbered_fact.seq} precedes the creation of {event}")
+        evolve(state, numbered_fact.fact)
+    old_offset = state.next_offset
+    state.next_offset, state.log_time_ms = batch[-1].offset + 1, batch[-1].log_time_ms
+    await target.commit(
+        collect_changes(state, AUDIT_TERM, old_offset, last_hash="", decisions=batch, facts=facts)
+    )
+    forget_touched(state, limits.EVENTS_CACHED)
+
+
+async def _batches(
+    rows: AsyncIterator[tuple[str, tuple[object, ...]]], end: int
+) -> AsyncIterator[list[Decision]]:
+    """Split the decisions before the offset `end` into batches as processing does: offsets are consecutive,
+    and only the first decision may change an event.
     """
     starting_kinds = {KIND_OF[command] for command in STARTS_BATCH}
     batch: list[Decision] = []
-    for decision in decisions:
+    async for table, row in rows:
+        # A decision's row begins (partition, offset).
+        if table != "decisions" or cast(int, row[1]) >= end:
+            continue
+        decision = msgspec.convert(dict(zip(Decision.__match_args__, row, strict=True)), Decision)
         if batch and (
             decision.kind in starting_kinds
-            or decision.offset != batch[-1].offset + 1
+            or (decision.partition, decision.offset) != (batch[-1].partition, batch[-1].offset + 1)
             or len(batch) == limits.READ_BATCH_MAX
         ):
             yield batch
             batch = []
         batch.append(decision)
-    yield batch
+    if batch:
+        yield batch

@@ -8,26 +8,31 @@ changes), and compares them with the rows stored so far. It is read-only, so the
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from itertools import islice
-from typing import NamedTuple
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
+
+import msgspec
 
 from veltrix.adapters.memory import MemoryJournal
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot
-from veltrix.domain.accounts.journal import Charge, Entry
+from veltrix.domain.accounts.journal import Entry
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
 from veltrix.jobs.runner import KIND as JOB
-from veltrix.journal.balance import sums_of_account, sums_of_rows
+from veltrix.journal.balance import Sums, sums_of_account, sums_of_rows
 from veltrix.journal.conversion import FactConverter, concerns_journal
 from veltrix.journal.journal import scan_rows
 from veltrix.journal.rebookings_legacy import LegacyRebookings
 from veltrix.ports.documents import Documents
-from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, JournalStore, RowFilter, RowPosition
+from veltrix.ports.journal import Cursor, JournalRow, JournalStore, RowFilter
 from veltrix.ports.queries import Queries
 from veltrix.records.fact_reader import is_in_ledger
+
+_SUMS: Final = "sums of "
+"""Precedes a registration's id in the key of a state, apart from the converter's states."""
+_decode_sums = msgspec.msgpack.Decoder(dict[tuple[str, str, int, Pot], int]).decode
 
 
 @dataclass(slots=True)
@@ -53,17 +58,19 @@ class _TransitKey(NamedTuple):
 
 
 class _DerivedJournal:
-    """A journal rebuilt in memory from the ledger's facts."""
+    """A journal that is rebuilt in an empty store. Memory holds only what does not balance yet."""
 
-    def __init__(self, queries: Queries, rebookings: LegacyRebookings) -> None:
+    def __init__(self, queries: Queries, rebookings: LegacyRebookings, store: JournalStore) -> None:
         self._queries = queries
         self._rebookings = rebookings
-        self._states = MemoryJournal()
-        self._converter = FactConverter(self._states, rebookings)
+        self._store = store
+        self._converter = FactConverter(store, rebookings)
         self._series_by_event: dict[str, str] = {}
         self.last_seqs = Counter[int]()
-        self.rows: dict[RowPosition, JournalRow] = {}
-        self.registrations: dict[str, Registration] = {}
+        self.report = JournalReport()
+        self.organizers = set[str]()
+        self.unbalanced = set[str]()
+        """The registrations whose rows do not add up to their account."""
         self.in_transit_minor = Counter[_TransitKey]()
         self.last_moves: dict[_TransitKey, JournalRow] = {}
 
@@ -82,21 +89,41 @@ class _DerivedJournal:
     async def _add(self, partition: int, facts: Sequence[NumberedFact]) -> None:
         relevant_facts = {fact.seq: fact for fact in facts if concerns_journal(fact.fact)}
         batch = await self._converter.convert(partition, list(relevant_facts.values()))
+        batch.states |= await self._balance(partition, facts, batch.rows)
         before, after = Cursor(self.last_seqs[partition]), Cursor(facts[-1].seq)
-        await self._states.append(partition, before, after, JournalBatch(states=batch.states))
+        await self._store.append(partition, before, after, batch)
         self.last_seqs[partition] = after.seq
-        for fact in (numbered.fact for numbered in facts):
-            registration, event = fact.registration, fact.event_after
+        self.report.rows += len(batch.rows)
+        for event in (numbered.fact.event_after for numbered in facts):
             if event is not None and event.spec.series is not None:
                 self._series_by_event[event.id] = event.spec.series.id
-            if registration is not None and (
-                registration.id in self.registrations or registration.has_price() or concerns_journal(fact)
-            ):
-                self.registrations[registration.id] = registration
         for row in batch.rows:
-            self.rows[row.position] = row
+            self.organizers.add(row.organizer)
             if isinstance(row.row, Entry) and Pot.TRANSIT in (row.row.from_pot, row.row.to_pot):
                 await self._add_move(relevant_facts[row.seq], row, row.row)
+
+    async def _balance(
+        self, partition: int, facts: Sequence[NumberedFact], rows: Sequence[JournalRow]
+    ) -> dict[str, bytes]:
+        """Compare the facts' accounts with the sums of their rows so far, and return the sums as states."""
+        changes = [
+            (each.fact, each.fact.registration) for each in facts if each.fact.registration is not None
+        ]
+        stored = await self._store.states(partition, {_SUMS + registration.id for _, registration in changes})
+        newest: dict[str, Registration] = {}
+        for fact, registration in changes:
+            key = _SUMS + registration.id
+            if key in stored or key in newest or registration.has_price() or concerns_journal(fact):
+                newest[key] = registration
+        self.report.registrations += len(newest) - len(stored)
+        sums = defaultdict(Sums, {key: Sums(_decode_sums(state)) for key, state in stored.items()})
+        for row in rows:
+            sums[_SUMS + row.registration].update(sums_of_rows([row.row]))
+        for key, registration in newest.items():
+            self.unbalanced.discard(registration.id)
+            if sums[key] != sums_of_account(registration):
+                self.unbalanced.add(registration.id)
+        return {key: msgspec.msgpack.encode(dict(sums[key])) for key in newest}
 
     async def _add_move(self, fact: NumberedFact, row: JournalRow, entry: Entry) -> None:
         """Add a movement into or out of transit to the balance of its payment or legacy rebooking."""
@@ -108,6 +135,8 @@ class _DerivedJournal:
         self.in_transit_minor[key] += -entry.amount_minor if arrives else entry.amount_minor
         if not arrives or key not in self.last_moves:
             self.last_moves[key] = row
+        if not self.in_transit_minor[key]:
+            del self.in_transit_minor[key], self.last_moves[key]
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,20 +146,25 @@ class JournalAudit:
     store: JournalStore
     documents: Documents
     rebookings: LegacyRebookings
+    derived_store: JournalStore = field(default_factory=MemoryJournal)
+    """An empty store for the derived rows."""
 
     async def run(self, now_ms: int, progress: Callable[[int, int], None]) -> JournalReport:
         cursors = await self.store.cursors()  # read first, so that the derived rows reach at least this far
-        derived = _DerivedJournal(self.queries, self.rebookings)
+        derived = _DerivedJournal(self.queries, self.rebookings, self.derived_store)
         await derived.read(self.partitions, progress)
         stuck = await self._find_stuck_money(derived, now_ms, progress)
-        problems = list(islice(_find_unbalanced_accounts(derived), limits.AUDIT_PROBLEMS_SHOWN))
+        problems = [
+            f"the rows of {registration} do not add up to its account"
+            for registration in sorted(derived.unbalanced)[: limits.AUDIT_PROBLEMS_SHOWN]
+        ]
         problems += stuck[: limits.AUDIT_PROBLEMS_SHOWN]
         if (row := await self._differing_row(derived, cursors)) is not None:
             problems.append(
                 f"the stored rows of {row.registration} are not those of its facts (partition "
                 f"{row.partition}, fact {row.seq}); rebuild the journal"
             )
-        return JournalReport(len(derived.registrations), len(derived.rows), problems)
+        return replace(derived.report, problems=problems)
 
     async def _find_stuck_money(
         self, derived: _DerivedJournal, now_ms: int, progress: Callable[[int, int], None]
@@ -139,7 +173,7 @@ class JournalAudit:
 
         The ledger is read again after the jobs, because a job that just finished has added facts.
         """
-        unbalanced_keys = [key for key, amount_minor in derived.in_transit_minor.items() if amount_minor]
+        unbalanced_keys = list(derived.in_transit_minor)
         if not unbalanced_keys:
             return []
         # Money may be in transit while a job of its event is still scheduled.
@@ -165,20 +199,16 @@ class JournalAudit:
         for partition, cursor in cursors.items():
             if await is_in_ledger(self.queries, partition, cursor):
                 stored_seqs[partition] = cursor.seq
-        expected = {
-            position: row for position, row in derived.rows.items() if row.seq <= stored_seqs[row.partition]
-        }
-        for organizer in sorted({row.organizer for row in derived.rows.values()}):
-            async for row in scan_rows(self.store, RowFilter(organizer)):
-                if row.seq <= stored_seqs[row.partition] and expected.pop(row.position, None) != row:
-                    return row
-        return next(iter(expected.values()), None)
 
+        def rows_in(store: JournalStore, organizer: str) -> AsyncIterator[JournalRow]:
+            rows = scan_rows(store, RowFilter(organizer))
+            return (row async for row in rows if row.seq <= stored_seqs[row.partition])
 
-def _find_unbalanced_accounts(derived: _DerivedJournal) -> Iterator[str]:
-    rows = defaultdict[str, list[Charge | Entry]](list)
-    for row in derived.rows.values():
-        rows[row.registration].append(row.row)
-    for registration in derived.registrations.values():
-        if sums_of_rows(rows[registration.id]) != sums_of_account(registration):
-            yield f"the rows of {registration.id} do not add up to its account"
+        for organizer in sorted(derived.organizers):
+            expected_rows = rows_in(self.derived_store, organizer)
+            async for row in rows_in(self.store, organizer):
+                if (expected := await anext(expected_rows, None)) != row:
+                    return expected if expected is not None and expected.position < row.position else row
+            if (missing := await anext(expected_rows, None)) is not None:
+                return missing
+        return None

@@ -36,7 +36,9 @@ from veltrix.app.engines import kafka_settings, open_etcd, open_postgres, postgr
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.domain.decider import RULES
-from veltrix.ops.audit import Row, Step, audit
+from veltrix.domain.facts import NumberedFact
+from veltrix.ops.audit import Row, Step
+from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.ledger import MOVING_TOPIC_PREFIX, LedgerRows, PartitionHead
 from veltrix.ports.log import Log
@@ -258,7 +260,7 @@ class _Move:
                 )
 
     async def _audit(self, side: str, log: Log, ledger: LedgerRows) -> None:
-        audit_report = await audit(
+        audit_report = await audit_on_disk(
             log, ledger, lambda part, done, total: self.progress(f"{part} the {side}", done, total)
         )
         self.report.audits[side] = "PASS" if audit_report.passed else "FAIL"
@@ -377,6 +379,9 @@ class _CompletedLedgerView:
             async for row in rows:
                 if row[0] != "partitions":
                     yield row
+
+    async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
+        return await self.ledger.facts(partition, after_seq, limit)
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Offset and reason of every quarantined record."""

@@ -40,8 +40,8 @@ async def audit(config: Config, progress: Step) -> AuditReport:
     """Audit the ledger, the draws, the journal and the vault of the data directory or the cluster."""
     from veltrix.adapters.drand.signatures import is_valid_signature
     from veltrix.domain.draws.protocol import QUICKNET
-    from veltrix.ops.audit import audit as run_audit  # imported lazily: it loads the in-memory ledger
     from veltrix.ops.draw_audit import DrawAudit
+    from veltrix.ops.temporary_stores import audit_on_disk  # imported lazily: it loads the in-memory ledger
 
     draws = DrawAudit(partial(is_valid_signature, config.draws.test_beacon_key or QUICKNET.public_key))
     queries: Queries
@@ -51,7 +51,7 @@ async def audit(config: Config, progress: Step) -> AuditReport:
             from veltrix.app.engines import open_for_audit
 
             log, postgres = await open_for_audit(config, stack)
-            report = await run_audit(log, postgres, progress, draws.read)
+            report = await audit_on_disk(log, postgres, progress, draws.read)
             queries = postgres
         else:
             DataDirectory.of(config).refuse_half_copied()
@@ -60,7 +60,7 @@ async def audit(config: Config, progress: Step) -> AuditReport:
             stack.push_async_callback(sqlite_log.close)
             queries = ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
             stack.push_async_callback(ledger.close)
-            report = await run_audit(with_generation_offsets(log), ledger, progress, draws.read)
+            report = await audit_on_disk(with_generation_offsets(log), ledger, progress, draws.read)
         report.add_draws(draws)
         if report.passed:
             report.add_journal(await audit_journal(config, queries, log.identity.partitions, progress))
@@ -88,6 +88,7 @@ async def audit_journal(config: Config, queries: Queries, partitions: int, progr
     from veltrix.adapters.system import SystemClock, SystemEntropy
     from veltrix.journal.rebookings_legacy import LegacyRebookings
     from veltrix.ops.journal_audit import JournalAudit, JournalReport
+    from veltrix.ops.temporary_stores import temporary_stores
 
     key_file = config.secrets.master_key_file
     if not os.access(key_file, os.R_OK):
@@ -99,7 +100,8 @@ async def audit_journal(config: Config, queries: Queries, partitions: int, progr
     async with AsyncExitStack() as stack:
         store, documents = await _journal_and_documents(config, stack)
         rebookings = LegacyRebookings(documents, signer, SystemEntropy())
-        return await JournalAudit(queries, partitions, store, documents, rebookings).run(
+        _, derived = await stack.enter_async_context(temporary_stores())
+        return await JournalAudit(queries, partitions, store, documents, rebookings, derived).run(
             SystemClock().now_ms(), partial(progress, "Balancing")
         )
 

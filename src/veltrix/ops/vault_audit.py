@@ -14,7 +14,6 @@ from typing import NamedTuple, TypeVar
 from veltrix.adapters.system import SystemEntropy
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.payloads import payloads_of
@@ -24,7 +23,7 @@ from veltrix.encoding.encryption import DecryptionError, decrypt_content
 from veltrix.payments.personal_records import bank_records
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.ledger import Ledger
-from veltrix.ports.paging import all_events, registration_pages
+from veltrix.ports.paging import hash_key_pages, registration_pages, rows_of
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
 from veltrix.processing.erasures import all_erasures
@@ -72,6 +71,14 @@ class VaultReport:
     losses: list[Loss] = field(default_factory=list)
     skipped: str = ""
     records_skipped: str = ""
+
+
+class EventKey(NamedTuple):
+    """An event, and the id of its key for hashing e-mail addresses."""
+
+    organizer: str
+    id: str
+    hash_key: str
 
 
 class _Payload(NamedTuple):
@@ -205,14 +212,14 @@ class VaultAudit:
             unreadable += failed
         return unreadable
 
-    async def events(self) -> list[Event]:
+    async def events(self) -> list[EventKey]:
         return [
-            view.event
+            EventKey(organizer, *row)
             for organizer in await self.queries.organizers(limits.ORGANIZERS_SCANNED_MAX)
-            async for view in all_events(self.queries, organizer)
+            async for row in rows_of(hash_key_pages(self.queries, organizer))
         ]
 
-    async def _payloads(self, events: Sequence[Event]) -> AsyncIterator[list[_Payload]]:
+    async def _payloads(self, events: Sequence[EventKey]) -> AsyncIterator[list[_Payload]]:
         for event in events:
             async for page in registration_pages(self.queries, Filter(event.id)):
                 yield [
@@ -239,7 +246,7 @@ class VaultAudit:
                         for ciphertext in record_type.ciphertexts(record)
                     ]
 
-    async def _erased_keys(self, events: Sequence[Event], unreadable: Sequence[_Payload]) -> set[str]:
+    async def _erased_keys(self, events: Sequence[EventKey], unreadable: Sequence[_Payload]) -> set[str]:
         """Return the ids of the keys that erasures have destroyed.
 
         Call this after reading the vault, so that a concurrent erasure is not mistaken for a loss. An erasure

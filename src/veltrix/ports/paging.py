@@ -74,6 +74,10 @@ def registration_pages(
     return read_pages(partial(queries.registrations, wanted), after_arrival, lambda row: row.arrival, size)
 
 
+def hash_key_pages(queries: Queries, organizer: str) -> AsyncIterator[list[tuple[str, str]]]:
+    return read_pages(partial(queries.hash_keys, organizer), "", lambda row: row[0])
+
+
 def all_registrations(queries: Queries, wanted: Filter) -> AsyncIterator[Registration]:
     return rows_of(registration_pages(queries, wanted))
 

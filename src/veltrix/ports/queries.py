@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from veltrix.domain.events.counters import Counters
 from veltrix.domain.events.event import Event
@@ -117,6 +117,14 @@ class Filter:
         )
 
 
+class Mention(NamedTuple):
+    """A registration, or another subject of a decision, that may have data of a person."""
+
+    event: str
+    subject: str
+    is_certain: bool
+
+
 class Queries(Protocol):
     """Reads. Each is one consistent snapshot; a page is ordered and has at most `limit` rows. Deleted events
     and registrations are left out."""
@@ -205,6 +213,26 @@ class Queries(Protocol):
 
     async def facts_at(self, partition: int, seqs: Sequence[int]) -> list[NumberedFact]:
         """Return the committed facts with these distinct sequence numbers, in order."""
+        ...
+
+    async def log_ranges(self, partition: int, events: Sequence[str], first: int, end: int) -> list[range]:
+        """Return ascending ranges of the log offsets from `first` to before `end`. They cover all commands of
+        these events except check-ins, and everything that is undecided.
+
+        Commands in the same block of `limits.READ_BATCH_MAX` offsets share a range.
+        """
+        ...
+
+    async def hash_keys(self, organizer: str, after: str, limit: int) -> list[tuple[str, str]]:
+        """Return (event id, id of its hash key) for the organizer's events after the id `after`, by id."""
+        ...
+
+    async def mentions(self, people: Sequence[tuple[str, str]]) -> set[Mention]:
+        """Return where these (event id, person) pairs occur, as a contact or a guest.
+
+        Uncertain mentions are the events' registrations that may have an address without its hash: those
+        that were edited or transferred, and those of release 0.1 (rules 1 to 5).
+        """
         ...
 
     async def facts_of(

@@ -8,7 +8,7 @@ they are registrations.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from datetime import date
 from typing import Final, NamedTuple
 
@@ -140,6 +140,17 @@ class InvitationStore:
         """Yield an event's blocks, last block first."""
         async for record in rows_of(self._records.pages(organizer, event=event, size=_BLOCKS_PER_READ)):
             yield record.value
+
+    async def of_person(
+        self, organizer: str, hashes: Mapping[str, str]
+    ) -> AsyncIterator[tuple[str, LinkedInvitation]]:
+        """Yield a person's invitations with their event ids. `hashes` has the person's hash by event id."""
+        only_event = next(iter(hashes)) if len(hashes) == 1 else ""
+        async for record in rows_of(self._records.pages(organizer, event=only_event, size=_BLOCKS_PER_READ)):
+            event, block = record.document.event, record.value
+            for invitation in block.invitations:
+                if invitation.person == hashes.get(event):
+                    yield event, LinkedInvitation(invitation, block.messages[invitation.message])
 
     async def last_number(self, organizer: str, event: str) -> int:
         """Return the greatest number that was ever given out; 0 if nobody was invited."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from msgspec import UNSET
 
@@ -27,6 +27,14 @@ _BATCH_SIZE: Final = 100
 T = TypeVar("T")
 EmailMatcher = Callable[[str | None], bool]
 """Whether an e-mail address is the one being searched for."""
+
+
+class Match(NamedTuple):
+    """A registration with its decrypted data, and the numbers of the tickets of the person who was sought."""
+
+    registration: Registration
+    decrypted: PersonalData
+    ticket_numbers: list[int]
 
 
 def email_matcher(email: str) -> EmailMatcher:
@@ -69,17 +77,28 @@ def ticket_numbers_of_person(
     return numbers
 
 
+async def matches_among(
+    vault: Vault, registrations: Sequence[Registration], matches: EmailMatcher
+) -> list[Match]:
+    """Decrypt the registrations, and return those in which a person is contact or attendee."""
+    found = []
+    for registration, decrypted in zip(
+        registrations, await decrypt_registrations(vault, registrations), strict=True
+    ):
+        ticket_numbers = ticket_numbers_of_person(registration, decrypted, matches)
+        if ticket_numbers or (decrypted.person is not None and matches(decrypted.person.email)):
+            found.append(Match(registration, decrypted, ticket_numbers))
+    return found
+
+
 async def find_registrations(
     queries: Queries, vault: Vault, row_filter: Filter, matches: EmailMatcher, after_arrival: int = -1
-) -> AsyncGenerator[tuple[Registration, PersonalData, list[int]], None]:
-    """Yield the registrations in which a person is contact or attendee, in order of arrival, with their
-    decrypted data and the numbers of the person's tickets."""
+) -> AsyncGenerator[Match, None]:
+    """Yield the registrations in which a person is contact or attendee, in order of arrival."""
     async for page in scan_registrations(queries, row_filter, limits.PAGE_MAX_ROWS, after_arrival):
         for batch in small_batches(page):
-            for registration, decrypted in zip(batch, await decrypt_registrations(vault, batch), strict=True):
-                ticket_numbers = ticket_numbers_of_person(registration, decrypted, matches)
-                if ticket_numbers or (decrypted.person is not None and matches(decrypted.person.email)):
-                    yield registration, decrypted, ticket_numbers
+            for match in await matches_among(vault, batch, matches):
+                yield match
             await asyncio.sleep(0)
 
 

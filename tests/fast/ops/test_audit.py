@@ -7,17 +7,24 @@ current state. Each test first processes one event's commands in memory.
 from __future__ import annotations
 
 import gc
+import sys
 from collections.abc import AsyncGenerator
 from contextlib import suppress
+from functools import partial
 
 import pytest
 
 from tests.support.domain.partition import event_spec
+from tests.support.platform import order_body, running_platform
 from tests.support.processing.harness import ProcessingHarness
 from veltrix.adapters.memory import MemoryLedger
+from veltrix.domain import limits
+from veltrix.domain.orders.registration import Registration
 from veltrix.ops import audit as audits
+from veltrix.ops import temporary_stores
 from veltrix.ops.audit import audit
-from veltrix.ports.errors import Mismatch
+from veltrix.ops.temporary_stores import audit_on_disk
+from veltrix.ports.errors import Mismatch, Unavailable
 
 
 class SnapshotTrackingLedger:
@@ -58,17 +65,14 @@ async def test_snapshot_is_closed_whether_the_audit_passes_or_fails(
     assert (ledger.was_read, ledger.is_open) == (True, False)
 
 
-async def test_audit_reports_progress_and_restores_garbage_collection(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """The audit disables and freezes the garbage collector for speed, and must undo both."""
+@pytest.mark.parametrize("run_audit", [audit, audit_on_disk])
+async def test_audit_reports_its_progress(run_audit, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(audits, "_ROWS_PER_PROGRESS_REPORT", 1)
-    monkeypatch.setattr(audits, "_COMMANDS_PER_GC", 1)
     harness = ProcessingHarness()
     harness.partition.create(event_spec())
     await harness.run_until_decided(await harness.processor(), await harness.append_partition_commands())
     progress: dict[str, list[tuple[int, int]]] = {}
-    report = await audit(
+    report = await run_audit(
         harness.log,
         harness.ledger,
         lambda part, done, total: progress.setdefault(part, []).append((done, total)),
@@ -76,5 +80,33 @@ async def test_audit_reports_progress_and_restores_garbage_collection(
     rows = sum(report.rows.values())
     assert progress["Replaying"][-1] == (report.commands, report.commands)
     assert progress["Comparing"] == [(done, rows) for done in range(report.partitions + 1, rows + 1)]
-    assert gc.isenabled()
-    assert any(tracked is harness for tracked in gc.get_objects()), "frozen objects are never collected"
+
+
+async def test_audit_on_disk_keeps_no_replayed_order_and_leaves_no_file(tmp_path, monkeypatch) -> None:
+    orders, batch = 40, 4
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": orders}])
+        for number in range(orders):
+            (await platform.register(event, order_body(f"Guest{number}"))).raise_for_status()
+    monkeypatch.setattr(limits, "READ_BATCH_MAX", batch)
+    counts = []
+
+    def count_orders(part: str, done: int, total: int) -> None:
+        if part == "Replaying" and done in (batch, total):
+            counts.append(sys.getrefcount(Registration))  # every instance refers to its class
+
+    gc.collect()
+    assert (await audit_on_disk(platform.log, platform.ledger, count_orders, parent=tmp_path)).passed
+    first, last = counts
+    assert last - first <= 2 * batch
+    assert not list(tmp_path.iterdir())
+
+
+async def test_audit_needs_a_directory_unless_sqlite_is_too_old_to_use_it(tmp_path, monkeypatch) -> None:
+    async with running_platform() as platform:
+        await platform.open_event()
+    run_audit = partial(audit_on_disk, platform.log, platform.ledger, lambda *_: None, parent=tmp_path / "no")
+    with pytest.raises(Unavailable, match="cannot create a temporary directory"):
+        await run_audit()
+    monkeypatch.setattr(temporary_stores, "sqlite_version_info", (3, 34))
+    assert (await run_audit()).passed

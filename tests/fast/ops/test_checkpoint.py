@@ -14,7 +14,7 @@ from tests.support.released.rules_replay import path_of, read_recording, recorde
 from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.memory import MemoryLedger, MemoryLog
 from veltrix.domain.state import PartitionState
-from veltrix.ops.audit import audit
+from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord
 from veltrix.processing.batch import decide_batch, read_entries
@@ -59,7 +59,9 @@ async def test_recorded_logs_pass_after_their_loss(rules_version, request):
     logs = read_recording(path_of(rules_version)).logs
     sample = logs if request.config.getoption("--full") else logs[::10]
     for recorded in sample:
-        report = await audit(*await replay_across_logs(recorded, [len(recorded.steps), 0]), ignore_progress)
+        report = await audit_on_disk(
+            *await replay_across_logs(recorded, [len(recorded.steps), 0]), ignore_progress
+        )
         assert report.passed, (recorded.source, report)
         assert (report.before_checkpoint, report.commands) == (len(recorded.steps), 0)
 
@@ -78,7 +80,7 @@ async def test_audit_passes_after_capacities_changed(is_log_lost, full):
     assert logs
     for log in logs:
         lengths = [len(log.steps), 0] if is_log_lost else [len(log.steps)]
-        report = await audit(*await replay_across_logs(log, lengths), ignore_progress)
+        report = await audit_on_disk(*await replay_across_logs(log, lengths), ignore_progress)
         assert report.passed, (log.source, report)
 
 
@@ -90,7 +92,7 @@ def recorded():
 
 async def test_the_replay_continues_from_the_checkpoint(recorded):
     """Three logs with 20, 0 and 20 commands were lost, and the current one has 20."""
-    report = await audit(*await replay_across_logs(recorded, [20, 0, 20, 20]), ignore_progress)
+    report = await audit_on_disk(*await replay_across_logs(recorded, [20, 0, 20, 20]), ignore_progress)
     assert (report.passed, report.before_checkpoint, report.commands) == (True, 40, 20), report
 
 
@@ -113,4 +115,4 @@ async def test_damage_before_the_checkpoint_fails_the_audit(recorded, damage):
     """The checkpoint is verified, not copied."""
     log, ledger = await replay_across_logs(recorded, [60, 0])
     damage(ledger._tables, ledger._tables.partitions[recorded.partition])
-    assert not (await audit(log, ledger, ignore_progress)).passed
+    assert not (await audit_on_disk(log, ledger, ignore_progress)).passed

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -107,6 +108,33 @@ async def test_guests_export_has_no_data_of_others(platform: Platform):
     assert (ticket["name"], ticket["email"]) == (GINA["name"], GINA["email"])
     assert ticket["answers"] == {"diet": GINA["name"]}
     assert "Ada" not in str(export) and "ada@" not in str(export) and "Hugo" not in str(export)
+
+
+async def test_export_finds_a_guest_who_was_named_by_an_edit(newest_platform: Platform):
+    """Such a guest is part of the contact's payload, and has no hash."""
+    event = await open_diet_event(newest_platform)
+    created = (await newest_platform.register(event, order_body(seats=2))).json()["registration"]
+    change = {"seats": [{"number": 2, "attendee": GINA}]}
+    (
+        await newest_platform.organizer.patch(f"/v1/registrations/{created['id']}", json=change)
+    ).raise_for_status()
+    [event_data] = (await export_person(newest_platform, GINA["email"]))["events"]
+    assert [ticket["number"] for ticket in event_data["seats"]] == [2]
+    assert (await export_person(newest_platform, HUGO["email"]))["events"] == []
+
+
+async def test_export_reads_no_key_of_a_stranger(newest_platform: Platform):
+    platform = newest_platform
+    events = [await open_diet_event(platform) for _ in range(2)]
+    await platform.register(events[0], party(GINA))
+    strangers = [
+        (await platform.register(event, party(name="Eve"))).json()["registration"] for event in events
+    ]
+    foreign_keys = {(await platform.ledger.registration(stranger["id"])).box.key_id for stranger in strangers}
+    with patch.object(platform.vault, "keys", wraps=platform.vault.keys) as read_keys:
+        export = await export_person(platform, GINA["email"])
+    assert [event_data["event"] for event_data in export["events"]] == events[:1]
+    assert foreign_keys.isdisjoint(key for call in read_keys.call_args_list for key in call.args[0])
 
 
 async def test_a_guest_is_erased_and_nobody_else(platform: Platform):

@@ -263,11 +263,12 @@ async def bounces(walk):
     stored = await walk.platform.ledger.registration((await walk.register("Ada"))["registration"]["id"])
     kind = "registration.confirmed"
     key_id = stored.box.key_id
+    seq = await walk.platform.notices.position(0) + 1
     notice = Notice(
-        id=NOTICE, organizer="acme", event=event, partition=0, seq=1, kind=kind, registration=stored.id,
+        id=NOTICE, organizer="acme", event=event, partition=0, seq=seq, kind=kind, registration=stored.id,
         recipient=stored.person, channel="email", key_id=key_id, created_ms=1,
     )  # fmt: skip
-    await walk.platform.notices.record(0, after_seq=0, upto_seq=1, planned=PlannedNotices(notices=[notice]))
+    await walk.platform.notices.record(0, seq - 1, seq, PlannedNotices(notices=[notice]))
     assert (await walk("reportBounce", dsn(recipient_status())))["suppressed"]
     await walk.read("listBounces", "listNotices", "getNotice", notice=NOTICE)
 

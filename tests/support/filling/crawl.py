@@ -97,7 +97,7 @@ class Crawler:
             if "public" in response.headers.get("cache-control", ""):
                 result.public.append(path)
             if response.is_redirect:
-                queue += _internal_links([response.headers["location"]], path)
+                queue += internal_links([response.headers["location"]], path)
             elif response.status_code == METHOD_NOT_ALLOWED:
                 continue
             elif not response.is_success:
@@ -108,11 +108,11 @@ class Crawler:
                 self._visited_file_routes.add(endpoint.path)
             elif path.startswith(self.within) and endpoint.path not in PREVIEW_ROUTES:
                 page = result.pages[path] = Page(response.text)
-                queue += _internal_links(page.links, path)
+                queue += internal_links(page.links, path)
         return result
 
 
-def _internal_links(links: Iterable[str], page: str) -> Iterator[tuple[str, str]]:
+def internal_links(links: Iterable[str], page: str) -> Iterator[tuple[str, str]]:
     """Yield each same-site link with its source page, except links to the page's translations."""
     for link in links:
         parts = urlsplit(urljoin(f"http://localhost:8080{page}", link))

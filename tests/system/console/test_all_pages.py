@@ -10,8 +10,6 @@ import asyncio
 import re
 import tempfile
 from collections.abc import Iterator
-from email import policy
-from email.parser import Parser
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -22,7 +20,8 @@ from tests.support.filling.conference import CONFERENCE
 from tests.support.filling.crawl import Crawler, CrawlResult, Page, has_placeholder
 from tests.support.filling.fill import fill
 from tests.support.filling.platform import RemotePlatform
-from tests.support.filling.served import URL, empty_platform
+from tests.support.filling.served import empty_platform
+from tests.support.filling.site_map import NOT_LINKED, READERS, is_api, start_paths
 from veltrix.domain import limits
 from veltrix.texts import CONSOLE_LANGUAGES, DEFAULT, texts
 
@@ -52,58 +51,6 @@ ERROR_PATHS = (
     "/console/sign-in/gone",
 )
 """Paths that respond with a 404 or 410 page."""
-READERS = ("", "owner", "viewer", "door", "phone")
-"""An anonymous visitor, three members with different roles, and a check-in phone."""
-ENTRY_PATHS = (
-    "/",
-    "/console/sign-in",
-    "/docs",
-    "/door/worker.js",
-    "/embed.js",
-    "/openapi.json",
-    "/openapi-core.json",
-)
-"""Paths that visitors request without following a link."""
-NOT_LINKED = {
-    "/a/{proof}": "a mail to a new address leads there",
-    "/console/events/{event}/give-up-beacon": "needs a draw whose beacon is overdue",
-    "/console/events/{event}/payments/online/file": "needs a payment that its provider has charged for",
-    "/console/events/{event}/privacy": "its address in release 0.7; it is in the settings now",
-    "/console/finances/unaccounted": "needs a payment that a restored backup lacks",
-    "/console/legal": "a draft leads there while something about the seller is missing",
-    "/console/payment-account/check": "needs an account at a provider; test_money_pages.py opens it",
-    "/console/payment-account/check/file": "needs a checked account at a provider",
-    "/console/restore": "needs a restored backup",
-    "/console/sign-in/openid": "the identity provider leads there",
-    "/docs/{part}": "the manual is in English only; test_manual_pages.py follows its links",
-    "/docs/{part}/{file}": "the manual is in English only; test_manual_pages.py follows its links",
-    "/door/{event}/payers/{registration}": "the check-in page shows it to guests who owe money",
-    "/e/{event}/preview.png": "messengers find it in the head of the event's page",
-    "/e/{organizer}/{slug}/dates": "pages of earlier releases led there",
-    "/hot-events": "for operators",
-    "/livez": "for operators",
-    "/metrics": "for operators",
-    "/pay/{payer}": "guests scan its address at the door",
-    "/pay/{payer}/paid": "the payment provider leads there",
-    "/pay/{payer}/pay": "the page to pay loads it while many people pay",
-    "/r/{link}/companion": "needs an invited guest who may still bring somebody",
-    "/r/{link}/friend": "needs a friend whose mail came back",
-    "/r/{link}/money-back": "needs a paid date of a series that was cancelled without refunds",
-    "/r/{link}/permissions": "needs an event that asks for a permission",
-    "/r/{link}/wallet": "mails lead there where wallets are configured",
-    "/r/worker.js": "browsers load it to keep tickets",
-    "/readyz": "for operators",
-    "/r/{link}/apple-wallet/{seat}": "needs a certificate of Apple's",
-    "/seats/{event}": "the script of the event's page loads it",
-    "/time": "the countdown of the event's page loads it",
-    "/reserved/{event}": "the script of the event's page loads it",
-    "/r/{link}/checkout": "the order form leads there",
-    "/r/{link}/paid": "the payment provider leads there",
-    "/r/{link}/google-wallet/{seat}": "needs an account of Google's",
-    "/wallet/{language}/v1/devices/{device}/registrations/{type}": "iPhones ask it for changes",
-    "/wallet/{language}/v1/passes/{type}/{serial}": "iPhones ask it for changes",
-}
-"""Pages that no page or mail leads to, and why."""
 Pages = dict[tuple[str, str], CrawlResult]
 """Crawl results by reader and language."""
 
@@ -129,22 +76,17 @@ async def _crawl_all(full: bool) -> tuple[Pages, set[str]]:
             console, public = Crawler(router, ("/console",)), Crawler(router, PUBLIC_PREFIXES)
             pages: Pages = {}
             for reader, language in _readers_and_languages(full):
-                start_paths = [
-                    request.path
-                    for request in platform.recorded_requests
-                    if request.who == reader and not _is_api(request.path)
-                ]
-                start_paths += [*_mailed_paths(platform), *ENTRY_PATHS] if not reader else []
+                paths = start_paths(platform, reader)
                 client = platform.connect(**platform.users.get(reader, {}), **{"accept-language": language})
-                crawler = console if reader and "/console" in start_paths else public
-                pages[reader or "guest", language] = await crawler.crawl(client, start_paths)
+                crawler = console if reader and "/console" in paths else public
+                pages[reader or "guest", language] = await crawler.crawl(client, paths)
             for language in CONSOLE_LANGUAGES:
                 pages["lost", language] = await _fetch_error_pages(
                     platform.connect(**{"accept-language": language})
                 )
             await _compare_visitors(platform, pages)
             routes = {endpoint.path for endpoint in router.routes if "GET" in endpoint.operations}
-            return pages, {route for route in routes if not _is_api(route)}
+            return pages, {route for route in routes if not is_api(route)}
 
 
 async def _compare_visitors(platform: RemotePlatform, pages: Pages) -> None:
@@ -156,7 +98,7 @@ async def _compare_visitors(platform: RemotePlatform, pages: Pages) -> None:
     with pytest.MonkeyPatch.context() as patch:
         for name in ("EVENT_PAGE", "CHECKOUT_VIEW", "SERIES_PAGE", "EVENT_LIST"):
             patch.setattr(limits, f"{name}_FRESH_S", 0.0)
-        for path in sorted(paths | set(filter(_is_api, request_paths))):
+        for path in sorted(paths | set(filter(is_api, request_paths))):
             responses = [await visitor.get(path) for visitor in visitors]
             if any("public" in response.headers.get("cache-control", "") for response in responses):
                 comparison.public.append(path)
@@ -173,18 +115,6 @@ async def _fetch_error_pages(client: httpx.AsyncClient) -> CrawlResult:
         assert response.status_code in (404, 410), (path, response.status_code)
         crawl.pages[path] = Page(response.text)
     return crawl
-
-
-def _is_api(path: str) -> bool:
-    return path.startswith("/v1/")
-
-
-def _mailed_paths(platform: RemotePlatform) -> Iterator[str]:
-    """Yield the path of every link in the sent mails."""
-    for text in platform.mails().values():
-        mail = Parser(policy=policy.default).parsestr(text)
-        body = mail.get_body(("plain",))
-        yield from re.findall(rf"{re.escape(URL)}(/[^\s<>]+)", body.get_content())
 
 
 def test_crawl_reaches_every_route(crawled):

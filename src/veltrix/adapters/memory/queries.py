@@ -12,11 +12,13 @@ import sys
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import AsyncGenerator, Iterator, Sequence
+from itertools import groupby
 
 import msgspec
 
 from veltrix.adapters.memory.event_selection import select_events
 from veltrix.adapters.memory.tables import Tables
+from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import (
@@ -31,7 +33,7 @@ from veltrix.encoding.wire import encode_fact, encode_stored_spec
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, EventRow, PartitionHead, ticket_row_status
-from veltrix.ports.queries import EventView, Filter, pool_views
+from veltrix.ports.queries import EventView, Filter, Mention, pool_views
 
 _canonical_encoder = msgspec.json.Encoder(order="deterministic")
 
@@ -180,6 +182,46 @@ class MemoryQueries:
         stored = self._tables.partitions.get(partition)
         return [stored.facts[seq - 1] for seq in sorted(seqs) if stored and seq <= len(stored.facts)]
 
+    async def log_ranges(self, partition: int, events: Sequence[str], first: int, end: int) -> list[range]:
+        self._check_open()
+        stored = self._tables.partitions.get(partition)
+        offsets = (
+            decision.offset
+            for decision in (stored.decisions if stored else ())
+            if decision.event in events and decision.kind != "check_in" and first <= decision.offset < end
+        )
+        blocks = (
+            list(block) for _, block in groupby(offsets, lambda offset: offset // limits.READ_BATCH_MAX)
+        )
+        ranges = [range(block[0], block[-1] + 1) for block in blocks]
+        undecided = range(max(first, stored.head.next_offset if stored else 0), end)
+        return [*ranges, undecided] if undecided else ranges
+
+    async def hash_keys(self, organizer: str, after: str, limit: int) -> list[tuple[str, str]]:
+        self._check_open()
+        return sorted(
+            (event.id, event.hash_key)
+            for event in (row.event for row in self._tables.events.values())
+            if event.organizer == organizer and event.id > after and event.status is not EventStatus.DELETED
+        )[:limit]
+
+    async def mentions(self, people: Sequence[tuple[str, str]]) -> set[Mention]:
+        self._check_open()
+        tables = self._tables
+        events = {event for event, _ in people}
+        found = {
+            Mention(decision.event, decision.subject, is_certain=False)
+            for partition in tables.partitions.values()
+            for decision in partition.decisions
+            if decision.event in events
+            and (decision.kind in ("change_answers", "transfer") or decision.rules_version < 6)
+        }
+        for event, person in people:
+            subjects = [decision.subject for decision in tables.decisions_by_person.get((event, person), ())]
+            subjects += tables.registrations_by_guest.get((event, person), ())
+            found |= {Mention(event, subject, is_certain=True) for subject in subjects}
+        return found
+
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int
     ) -> list[NumberedFact]:
@@ -209,10 +251,6 @@ class MemoryQueries:
         self._check_open()
         for row in canonical_rows(self._tables.snapshot()):
             yield row
-
-    def rows_without_snapshot(self) -> Iterator[tuple[str, tuple[object, ...]]]:
-        """Yield the canonical rows without taking a snapshot. The ledger must not change meanwhile."""
-        return canonical_rows(self._tables)
 
     def row_count(self) -> int:
         """How many rows there are."""

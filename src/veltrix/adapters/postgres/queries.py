@@ -34,7 +34,7 @@ from veltrix.encoding.wire import PENDING_DRAW, decode_fact
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead
-from veltrix.ports.queries import EventView, Filter, pool_views
+from veltrix.ports.queries import EventView, Filter, Mention, pool_views
 
 _Cached = TypeVar("_Cached")
 
@@ -75,6 +75,33 @@ _FACTS_AT: Final = """
 SELECT data FROM unnest($2::bigint[]) AS wanted,
     LATERAL (SELECT data FROM ledger.facts WHERE partition = $1 AND seq = wanted LIMIT 1) AS fact
 ORDER BY wanted
+"""
+_LOG_RANGES: Final = f"""
+SELECT min("offset"), max("offset") + 1 FROM ledger.decisions
+WHERE kind <> 'check_in' AND partition = $1 AND event = ANY($2::text[]) AND "offset" >= $3 AND "offset" < $4
+GROUP BY "offset" / {limits.READ_BATCH_MAX}
+UNION ALL SELECT greatest($3, max(next_offset)), $4 FROM ledger.partitions WHERE partition = $1
+ORDER BY 1
+"""
+# Jumps from one organizer to the next in the index, where DISTINCT would read every event.
+_ORGANIZERS: Final = """
+WITH RECURSIVE names (name) AS (
+    SELECT min(organizer) FROM ledger.events
+    UNION ALL SELECT (SELECT min(organizer) FROM ledger.events WHERE organizer > name) FROM names
+    WHERE name IS NOT NULL
+)
+SELECT name FROM names WHERE name IS NOT NULL ORDER BY name COLLATE "C" LIMIT $1
+"""
+_HASH_KEYS: Final = """
+SELECT id, hash_key FROM ledger.events WHERE organizer = $1 AND id > $2 AND status <> 'deleted'
+ORDER BY id LIMIT $3
+"""
+_MENTIONS: Final = """
+WITH people AS (SELECT * FROM unnest($1::text[], $2::text[]) AS pairs (event, person))
+SELECT event, subject, true FROM ledger.decisions WHERE person = ANY($2) AND (event, person) IN (TABLE people)
+UNION SELECT event, registration, true FROM ledger.guests WHERE (event, person) IN (TABLE people)
+UNION SELECT event, subject, false FROM ledger.decisions
+WHERE event = ANY($1) AND (kind IN ('change_answers', 'transfer') OR rules_version < 6)
 """
 _FACTS: Final = "SELECT data FROM ledger.facts WHERE partition = $1 AND seq > $2 ORDER BY seq LIMIT $3"
 # When the command at log offset $2 was committed, and when fact number $3 was published.
@@ -214,8 +241,7 @@ class PostgresQueries:
         )
 
     async def organizers(self, limit: int) -> list[str]:
-        query = 'SELECT DISTINCT organizer COLLATE "C" FROM ledger.events ORDER BY 1 LIMIT $1'
-        return [organizer for (organizer,) in await self._rows(query, limit)]
+        return [organizer for (organizer,) in await self._rows(_ORGANIZERS, limit)]
 
     async def events(self, query: EventQuery, after: str, limit: int, skip: int = 0) -> list[EventView]:
         selection = EventSelection(query, "ledger.events", "json_array_elements_text")
@@ -296,6 +322,17 @@ class PostgresQueries:
 
     async def facts_at(self, partition: int, seqs: Sequence[int]) -> list[NumberedFact]:
         return [decode_fact(data) for (data,) in await self._rows(_FACTS_AT, partition, seqs)]
+
+    async def log_ranges(self, partition: int, events: Sequence[str], first: int, end: int) -> list[range]:
+        rows = await self._rows(_LOG_RANGES, partition, events, first, end)
+        return [range(start, stop) for start, stop in rows if start < stop]
+
+    async def hash_keys(self, organizer: str, after: str, limit: int) -> list[tuple[str, str]]:
+        return [(event, key_id) for event, key_id in await self._rows(_HASH_KEYS, organizer, after, limit)]
+
+    async def mentions(self, people: Sequence[tuple[str, str]]) -> set[Mention]:
+        rows = await self._rows(_MENTIONS, [event for event, _ in people], [person for _, person in people])
+        return {Mention(*row) for row in rows}
 
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int

@@ -31,7 +31,7 @@ OLDEST_SQLITE: Final = (3, 38)
 """The first version with the operator `->>`, which the ledger's statements use."""
 
 Synchronous = Literal["FULL", "OFF"]
-"""`FULL` is needed for durability. `OFF` lets a test prove that a missing fsync is noticed."""
+"""`FULL` is needed for durability. `OFF` is for temporary files, and for the test of a missing fsync."""
 
 
 def check_version() -> None:

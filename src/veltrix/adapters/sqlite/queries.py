@@ -49,7 +49,7 @@ from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead, Term
-from veltrix.ports.queries import EventView, Filter, pool_views
+from veltrix.ports.queries import EventView, Filter, Mention, pool_views
 
 _Value = TypeVar("_Value")
 
@@ -115,6 +115,35 @@ WHERE d.organizer = ?1 AND d.partition = ?2 AND d.first_seq + d.facts > ?3 AND d
 ORDER BY d.first_seq + d.facts, f.id LIMIT ?4
 """
 _FACTS_AT: Final = "SELECT data FROM facts WHERE id IN (SELECT value FROM json_each(?)) ORDER BY id"
+_LOG_RANGES: Final = f"""
+SELECT min(id) & {NUMBER_MASK}, (max(id) & {NUMBER_MASK}) + 1 FROM decisions
+WHERE kind <> 'check_in' AND event IN (SELECT value FROM json_each(?2))
+    AND id >= (?1 << {PARTITION_SHIFT}) + ?3 AND id < (?1 << {PARTITION_SHIFT}) + ?4
+GROUP BY (id & {NUMBER_MASK}) / {limits.READ_BATCH_MAX}
+UNION ALL SELECT max(?3, coalesce(max(next_offset), 0)), ?4 FROM partitions WHERE partition = ?1
+ORDER BY 1
+"""
+# Jumps from one organizer to the next in the index, where DISTINCT would read every event.
+_ORGANIZERS: Final = """
+WITH RECURSIVE names (name) AS (
+    SELECT min(organizer) FROM events
+    UNION ALL SELECT (SELECT min(organizer) FROM events WHERE organizer > name) FROM names
+    WHERE name IS NOT NULL
+)
+SELECT name FROM names WHERE name IS NOT NULL ORDER BY name LIMIT ?
+"""
+_HASH_KEYS: Final = """
+SELECT id, hash_key FROM events WHERE organizer = ? AND id > ? AND status <> 'deleted' ORDER BY id LIMIT ?
+"""
+_MENTIONS: Final = f"""
+WITH people AS (SELECT value ->> 0 AS event, value ->> 1 AS person FROM json_each(?1))
+SELECT event, subject, true FROM decisions
+WHERE id IN ({by_people_query("SELECT person AS lookup_key FROM people", blocks="?2", unindexed="?3")})
+    AND (event, person) IN people
+UNION SELECT event, registration, true FROM people CROSS JOIN guests USING (event, person)
+UNION SELECT event, subject, false FROM decisions
+WHERE event IN (SELECT event FROM people) AND (kind IN ('change_answers', 'transfer') OR rules_version < 6)
+"""
 _FACTS: Final = "SELECT data FROM facts WHERE id > ? AND id <= ? ORDER BY id LIMIT ?"
 _COMMIT_TIME: Final = "SELECT committed_ms FROM decisions WHERE id = ?"
 _PUBLISH_TIME: Final = "SELECT at_ms FROM published WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 1"
@@ -207,9 +236,7 @@ class SqliteQueries:
         )
 
     async def organizers(self, limit: int) -> list[str]:
-        query = "SELECT DISTINCT organizer FROM events ORDER BY organizer LIMIT ?"
-        with self._snapshots.read() as connection:
-            return [organizer for (organizer,) in connection.execute(query, (limit,))]
+        return [organizer for (organizer,) in self._snapshots.rows(_ORGANIZERS, (limit,))]
 
     async def events(self, query: EventQuery, after: str, limit: int, skip: int = 0) -> list[EventView]:
         selection = EventSelection(query, "events", "json_each")
@@ -338,6 +365,19 @@ class SqliteQueries:
         ids = json.dumps([row_id_of(partition, seq) for seq in seqs])
         return [fact_of(data) for (data,) in self._snapshots.rows(_FACTS_AT, (ids,))]
 
+    async def log_ranges(self, partition: int, events: Sequence[str], first: int, end: int) -> list[range]:
+        rows = self._snapshots.rows(_LOG_RANGES, (partition, json.dumps(events), first, end))
+        return [range(start, stop) for start, stop in rows if start < stop]
+
+    async def hash_keys(self, organizer: str, after: str, limit: int) -> list[tuple[str, str]]:
+        return self._snapshots.rows(_HASH_KEYS, (organizer, after, limit))
+
+    async def mentions(self, people: Sequence[tuple[str, str]]) -> set[Mention]:
+        with self._snapshots.read() as connection:
+            unindexed_ids = self._unindexed.ids_for_people(connection, [person for _, person in people])
+            values = (json.dumps(people), self._blocks.as_json(connection), unindexed_ids)
+            return {Mention(*row) for row in connection.execute(_MENTIONS, values)}
+
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int
     ) -> list[NumberedFact]:
@@ -373,6 +413,12 @@ class SqliteQueries:
                     for row in page:
                         yield table, (*row[:-1], decompress_json(row[-1])) if table in _COMPRESSED else row
                     await asyncio.sleep(0)
+
+    def row_count(self) -> int:
+        """Return the number of `rows`."""
+        return sum(
+            self._snapshots.rows(f"SELECT count(*) FROM {table}", ())[0][0] for table, _ in _AUDIT_QUERIES
+        )
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Return the error details, by log offset, of the commands whose processing raised an error."""

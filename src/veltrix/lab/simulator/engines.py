@@ -32,7 +32,7 @@ from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import Appended, LogIdentity, LogRecord, Record
 from veltrix.ports.notification.notices import ClaimedNotice, ConcurrencyLimits
-from veltrix.ports.queries import EventView, Filter
+from veltrix.ports.queries import EventView, Filter, Mention
 
 
 @dataclass
@@ -290,6 +290,15 @@ class SimLedger:
 
     async def facts_at(self, partition: int, seqs: Sequence[int]) -> list[NumberedFact]:
         return await self._read(lambda ledger: ledger.facts_at(partition, seqs))
+
+    async def log_ranges(self, partition: int, events: Sequence[str], first: int, end: int) -> list[range]:
+        return await self._read(lambda ledger: ledger.log_ranges(partition, events, first, end))
+
+    async def hash_keys(self, organizer: str, after: str, limit: int) -> list[tuple[str, str]]:
+        return await self._read(lambda ledger: ledger.hash_keys(organizer, after, limit))
+
+    async def mentions(self, people: Sequence[tuple[str, str]]) -> set[Mention]:
+        return await self._read(lambda ledger: ledger.mentions(people))
 
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int

@@ -8,7 +8,7 @@ can run it too. `restore.py` opens the real stores and describes the whole proce
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Protocol
@@ -19,7 +19,7 @@ from veltrix.adapters.system import SystemClock
 from veltrix.domain.facts import NumberedFact
 from veltrix.encoding.wire import encode_fact
 from veltrix.observability.metrics import NullMetrics
-from veltrix.ops.audit import Step, audit
+from veltrix.ops.audit import AuditReport, Step, audit
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring.steps import STEPS, RestoreStep, open_items
 from veltrix.ports.coordinator import Coordinator, Grant
@@ -68,6 +68,7 @@ class Stores:
     feed: Feed
     read_published_facts: PublishedFacts
     clock: Clock = field(default_factory=SystemClock)
+    run_audit: Callable[[Log, LedgerRows, Step], Awaitable[AuditReport]] = audit
 
     @property
     def partitions(self) -> range:
@@ -326,6 +327,6 @@ async def repeat_erasures(stores: Stores, progress: Step) -> int:
 
 
 async def audit_stores(stores: Stores, report: RestoreReport, progress: Step) -> None:
-    audit_report = await audit(with_generation_offsets(stores.log), stores.ledger, progress)
+    audit_report = await stores.run_audit(with_generation_offsets(stores.log), stores.ledger, progress)
     report.audit = "PASS" if audit_report.passed else "FAIL"
     report.reason = report.reason or audit_report.reason

@@ -68,6 +68,7 @@ from veltrix.ops.restoring.repair import (
     run_steps,
 )
 from veltrix.ops.restoring.steps import STEPS, RestoreStep
+from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ops.vault_recovery import replace_hash_keys
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.log import Log, LogIdentity
@@ -127,7 +128,9 @@ async def _open_embedded(config: Config, stack: AsyncExitStack, new_log: bool) -
     stack.push_async_callback(vault.close)
     coordinator = await SqliteCoordinator.open(directory / "coordinator.db")
     stack.push_async_callback(coordinator.close)
-    return Stores(log, ledger, notices, vault, coordinator, MemoryFeed(), no_published_facts)
+    return Stores(
+        log, ledger, notices, vault, coordinator, MemoryFeed(), no_published_facts, run_audit=audit_on_disk
+    )
 
 
 async def _open_cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stores:
@@ -175,6 +178,7 @@ async def _open_cluster(config: Config, stack: AsyncExitStack, new_log: bool) ->
         coordinator,
         feed,
         partial(published_facts, settings),
+        run_audit=audit_on_disk,
     )
 
 

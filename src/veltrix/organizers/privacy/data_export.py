@@ -31,6 +31,7 @@ from veltrix.formatting.email_addresses import canonical_email, same_email, stor
 from veltrix.messaging.message_schemas import MessageWords
 from veltrix.messaging.message_sending import read_message
 from veltrix.messaging.suppressions import address_hashes, suppressions_of
+from veltrix.organizers.privacy.address_search import AddressSearch
 from veltrix.organizers.privacy.data_subject import (
     DataSubject,
     SubjectEventData,
@@ -50,13 +51,13 @@ from veltrix.organizers.privacy.stores import PersonalDataStore
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.notices import Notice, NoticeFilter
-from veltrix.ports.paging import all_deliveries, all_events
-from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.paging import all_deliveries, hash_key_pages
+from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.registrations.access import RegistrationAccess
-from veltrix.registrations.attendee_lookup import email_matcher, find_registrations
+from veltrix.registrations.attendee_lookup import Match, email_matcher
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import email_spellings
 from veltrix.schemas.registration_responses import (
@@ -124,13 +125,17 @@ class PersonalDataExportOperations:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
         exports, presences = list[KeptEvent](), list[SubjectEventData]()
-        searched_events = [cached_event async for cached_event in self._events(organizer, query.get("event"))]
-        for cached_event in searched_events:
-            export, event_presences = await self._export_address(cached_event, email)
+        search = AddressSearch(self._queries, self._vault, email)
+        async for hash_keys in self._hash_keys(organizer, query.get("event")):
+            await search.search(hash_keys)
+        for event, found in sorted(search.matches.items()):
+            export, event_presences = await self._export_address(
+                await self._event_cache.find(event), email, found
+            )
             if export.registrations or export.decisions or export.seats:
                 exports.append(export)
                 presences += event_presences
-        subject = DataSubject(organizer, email, presences, searched_events=searched_events)
+        subject = DataSubject(organizer, email, presences, hashes=search.hashes)
         return await self._response(subject, exports)
 
     @Operation(
@@ -236,22 +241,19 @@ class PersonalDataExportOperations:
             headers=[(b"content-disposition", b'attachment; filename="person.json"')],
         )
 
-    async def _events(self, organizer: str, event: str | None) -> AsyncIterator[CachedEvent]:
-        """All events of the organizer, or only the given one."""
-        if event is not None:
-            cached_event = await self._event_cache.find(event)
-            if cached_event.event.organizer != organizer:
-                raise Problem("unknown_event")
-            yield cached_event
+    async def _hash_keys(self, organizer: str, event: str | None) -> AsyncIterator[list[tuple[str, str]]]:
+        """Yield pages of (event id, id of its hash key) for the organizer's events, or only the given one."""
+        if event is None:
+            async for page in hash_key_pages(self._queries, organizer):
+                yield page
             return
-        async for view in all_events(self._queries, organizer):
-            try:
-                yield await self._event_cache.find(view.event.id)
-            except Problem:
-                continue  # the event's hash key is destroyed, so nobody can be found in it
+        cached_event = await self._event_cache.find(event)
+        if cached_event.event.organizer != organizer:
+            raise Problem("unknown_event")
+        yield [(event, cached_event.event.hash_key)]
 
     async def _export_address(
-        self, cached_event: CachedEvent, email: str
+        self, cached_event: CachedEvent, email: str, found: Iterable[Match]
     ) -> tuple[KeptEvent, list[SubjectEventData]]:
         """Export what an event stores about an address, whether it is a contact's or an attendee's."""
         matches = email_matcher(email)
@@ -260,8 +262,8 @@ class PersonalDataExportOperations:
         presences = [presence]
         _remove_hash_collisions(export, presence, email)
         known_ids = {registration.id for registration in export.registrations}
-        async for registration, decrypted, ticket_numbers in find_registrations(
-            self._queries, self._vault, Filter(cached_event.event.id), matches
+        for registration, decrypted, ticket_numbers in sorted(
+            found, key=lambda match: match.registration.arrival
         ):
             if registration.id in known_ids:
                 continue

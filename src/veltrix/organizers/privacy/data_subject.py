@@ -7,7 +7,7 @@ starts from her history: the outcomes ("decisions") of all commands stored under
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -114,8 +114,8 @@ class DataSubject:
     """
     earlier_emails: Sequence[str] = ()
     """Addresses that were later corrected to `email`. Only erasures use them."""
-    searched_events: Sequence[CachedEvent] = ()
-    """The events that an export by address covers, including those that have no data of the person."""
+    hashes: Mapping[str, str] = field(default_factory=dict)
+    """The person's hash in each event that an export by address covers, also where they have no presence."""
 
 
 async def find_presence(

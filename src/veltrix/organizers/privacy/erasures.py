@@ -4,7 +4,7 @@ The command log is immutable, but each payload of personal data (`box`) in it ha
 `ErasePerson` destroys the keys recorded under the hash of the person's address (`person`). That misses data
 under other hashes. If Bob registered Ada as an attendee, erasing Ada takes these steps:
 
-1. Search the log for payloads that mention Ada, which finds Bob's.
+1. Search the event's commands for payloads that mention Ada, which finds Bob's.
 2. Store Bob's data again without Ada, under a new key (`RemoveAttendee`).
 3. Assign ("attribute") Bob's old key to Ada's hash (`AttributeKey`).
 4. Submit `ErasePerson`, which now destroys that key too.

@@ -1,8 +1,9 @@
 """Finds every version of the encrypted personal data of some events, so that its keys can be destroyed.
 
-The command log has all versions. Where a log was lost, the only remaining copies are in the facts, the
-changes that the ledger database recorded for each command. Invoices are left out, because the law requires
-them to be kept. Stored commands and tickets have their encrypted payload in the field `box`.
+The command log has all versions, and the ledger database knows where an event's commands are. Where a log was
+lost, the only remaining copies are in the facts, the changes that the ledger recorded for each command.
+Invoices are left out, because the law requires them to be kept. Stored commands and tickets have their
+encrypted payload in the field `box`.
 """
 
 from __future__ import annotations
@@ -40,10 +41,18 @@ async def stored_payloads(
 ) -> AsyncIterator[list[StoredPayload]]:
     """The payloads between two offsets, in small batches. Raises `Problem` if some cannot be read now."""
     log_start, _ = await ports.log.bounds(partition)
-    if offset < log_start:
+    if offset < log_start and await ports.queries.log_ranges(partition, list(events), offset, log_start):
         async for payloads in _payloads_in_facts(ports, partition, events, log_start):
             yield payloads
-        offset = log_start
+    # A decision names no event ("") if its process could not read the command, which this process may.
+    for offsets in await ports.queries.log_ranges(partition, [*events, ""], max(offset, log_start), end):
+        async for payloads in _payloads_in_log(ports, partition, events, offsets.start, offsets.stop):
+            yield payloads
+
+
+async def _payloads_in_log(
+    ports: Ports, partition: int, events: Collection[str], offset: int, end: int
+) -> AsyncIterator[list[StoredPayload]]:
     mentions_event = re.compile("|".join(events).encode()).search
     while offset < end:
         batch_size = min(limits.READ_BATCH_MAX, end - offset)

@@ -48,7 +48,7 @@ def personal_data_stores(base: Foundation, features: Features) -> list[PersonalD
         UnmatchedPaymentData(base.stores.unmatched_payments, accounts),
         UnaccountedPaymentData(base.stores.unaccounted),
         WalletData(features.wallet_updates),
-        InvitationData(base.stores.invitations, features.invitations.removal),
+        InvitationData(base.stores.invitations, features.invitations.removal, base.event_cache),
         MessageData(base.ports, base.signer, base.notification),
         DirectMailData(base.signer, base.notification),
     ]

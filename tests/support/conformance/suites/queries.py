@@ -12,15 +12,36 @@ import pytest
 
 from tests.support.conformance.adapters import AdapterUnderTest, LedgerAdapter
 from tests.support.conformance.batches import ledger_rows, new_partition_owner
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, with_capacity
-from veltrix.domain.commands import Cancel, ChangeEvent, CreateEvent, ErasePerson, OpenEvent, Transfer
+from tests.support.conformance.ticketing_examples import with_guest
+from tests.support.domain.partition import (
+    ORGANIZER,
+    dummy_payload,
+    event_spec,
+    make_ticket_type,
+    with_capacity,
+)
+from veltrix.domain import limits
+from veltrix.domain.commands import (
+    Actor,
+    AdoptRules,
+    Cancel,
+    ChangeAnswers,
+    ChangeEvent,
+    CheckIn,
+    CreateEvent,
+    DeleteEvent,
+    ErasePerson,
+    OpenEvent,
+    Transfer,
+)
+from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import AccessCode, EventStatus, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.event_query import EventOrder, EventQuery
-from veltrix.ports.queries import Filter, PoolView
+from veltrix.ports.queries import Filter, Mention, PoolView
 
 
 async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: AdapterUnderTest[LedgerAdapter]):
@@ -271,3 +292,55 @@ async def test_earlier_finds_the_first_active_registration_of_the_same_contact(
     await owner.decide(owner.envelope(Cancel(first.id), event))
     assert await ledger.adapter.earlier(registrations) == {third.id: second.id}
     assert await ledger.adapter.earlier([]) == {}
+
+
+async def test_log_ranges_cover_the_commands_of_events_and_all_undecided(
+    ledger: AdapterUnderTest[LedgerAdapter],
+):
+    block = limits.READ_BATCH_MAX
+    ranges = ledger.adapter.log_ranges
+    assert await ranges(1, ["evt_none"], 2, 5) == [range(2, 5)]
+    await (await new_partition_owner(ledger.adapter)).decide(b"of another partition")
+    owner = await new_partition_owner(ledger.adapter, partition=1)
+    event, other = await owner.create(event_spec(1)), await owner.create(event_spec(slug="other"))
+    accepted = owner.register(event)
+    await owner.decide(accepted, *[b"garbage"] * (block - 4))
+    refused, check_in = owner.register(event), owner.envelope(CheckIn(1, 1, "scan"), event)
+    await owner.decide(refused, accepted, check_in)
+    decided = block + 4
+    assert await ranges(1, [event], 0, decided) == [range(5), range(block + 1, block + 3)]
+    assert await ranges(1, [event], 2, block + 2) == [range(4, 5), range(block + 1, block + 2)]
+    assert await ranges(1, [other], 0, decided + 2) == [range(2, 4), range(decided, decided + 2)]
+    assert await ranges(1, [other, ""], 0, decided) == [range(2, block), range(block, block + 1)]
+    assert await ranges(1, [event], decided + 1, decided + 2) == [range(decided + 1, decided + 2)]
+
+
+async def test_hash_keys_are_paged_and_omit_deleted_events(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM))
+    created = await owner.decide(
+        *(owner.envelope(CreateEvent(event_spec(slug=f"party-{n}"), f"key_{n}")) for n in range(3))
+    )
+    first, deleted, last = sorted((row.event.id, row.event.hash_key) for row in created.events)
+    await owner.decide(owner.envelope(DeleteEvent(), deleted[0]))
+    assert await ledger.adapter.hash_keys(ORGANIZER, "", 1) == [first]
+    assert await ledger.adapter.hash_keys(ORGANIZER, first[0], 5) == [last]
+    assert await ledger.adapter.hash_keys("other", "", 5) == []
+
+
+async def test_mentions_are_contacts_guests_and_orders_without_hashes(
+    ledger: AdapterUnderTest[LedgerAdapter],
+):
+    owner = await new_partition_owner(ledger.adapter)
+    event, other = await owner.create(event_spec(9)), await owner.create(event_spec(slug="other"))
+    old = await owner.create_registration(event, "old")
+    await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM))
+    own, edited, _ = [await owner.create_registration(event, name) for name in ("anna", "ben", "cy")]
+    await owner.create_registration(other, "anna")
+    (hosting,) = (await owner.decide(with_guest(owner, event, "dora", "anna"))).registrations
+    await owner.decide(owner.envelope(ChangeAnswers(edited.id, "ben", dummy_payload("edit"), 1), event))
+    assert await ledger.adapter.mentions([(event, "anna")]) == {
+        *(Mention(event, subject, is_certain=True) for subject in (own.id, hosting.id)),
+        *(Mention(event, subject, is_certain=False) for subject in (event, old.id, edited.id)),
+    }
+    assert await ledger.adapter.mentions([]) == set()

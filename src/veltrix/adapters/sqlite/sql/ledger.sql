@@ -161,6 +161,8 @@ CREATE TABLE decisions (
     "offset" INTEGER AS (id & 281474976710655) VIRTUAL
 ) STRICT;
 CREATE INDEX decisions_by_organizer ON decisions (organizer, partition, (first_seq + facts)) WHERE facts > 0;
+CREATE INDEX decisions_by_event ON decisions (event) WHERE kind <> 'check_in';
+CREATE INDEX decisions_unhashed ON decisions (event) WHERE kind IN ('change_answers', 'transfer') OR rules_version < 6;
 CREATE INDEX decisions_unused ON decisions (id) WHERE key_id IS NOT NULL AND outcome <> 'accepted';
 CREATE INDEX decisions_quarantined ON decisions (id) WHERE outcome = 'quarantined';
 CREATE INDEX decisions_erasures ON decisions (id) WHERE kind = 'erase_person' AND outcome = 'accepted';

@@ -52,6 +52,8 @@ CREATE INDEX notices_expiring ON notices (expires_ms)
     WHERE expires_ms > 0 AND status IN ('pending', 'unknown');
 CREATE INDEX notices_failed ON notices (status)
     WHERE status IN ('refused', 'dead', 'expired', 'suppressed');
+CREATE INDEX notices_failed_of_event ON notices (event, status)
+    WHERE status IN ('refused', 'dead', 'expired', 'suppressed');
 CREATE INDEX notices_of_registration ON notices (registration);
 CREATE INDEX notices_of_thread ON notices (thread) WHERE thread <> '';
 CREATE INDEX notices_unsent ON notices (organizer) WHERE detail = 'not sent: only written to a file';

@@ -170,6 +170,9 @@ CREATE UNIQUE INDEX one_first_decision ON ledger.decisions (command) WHERE origi
 CREATE INDEX decisions_by_person ON ledger.decisions (person) WHERE person IS NOT NULL;
 CREATE INDEX decisions_by_organizer ON ledger.decisions (organizer, partition, (first_seq + facts))
     WHERE facts > 0;
+CREATE INDEX decisions_by_event ON ledger.decisions (event, partition, "offset") WHERE kind <> 'check_in';
+CREATE INDEX decisions_unhashed ON ledger.decisions (event)
+    WHERE kind IN ('change_answers', 'transfer') OR rules_version < 6;
 CREATE INDEX decisions_unused ON ledger.decisions (partition, "offset")
     WHERE key_id IS NOT NULL AND outcome <> 'accepted';
 CREATE INDEX decisions_quarantined ON ledger.decisions (partition, "offset") WHERE outcome = 'quarantined';
