@@ -518,6 +518,7 @@ SEARCH_ANSWER_MAX_BYTES: Final = 64 * 1024 * 1024  # the ids of 1,600,000 regist
 TASK_CASES_MAX: Final = 500  # case ids stored per task
 TASK_PAYMENTS_READ: Final = 20  # an event's newest online payments, to find the last one that was tried
 TASK_EVENTS_FOLLOWED_MAX: Final = 100_000  # events whose last fact a process remembers
+TASK_WATCHED_MS: Final = RESCHEDULE_AFTER_END_MS + DAY_MS  # how long the task list reads an ended event
 TASK_ORGANIZERS_MAX: Final = 100_000  # reviewed after a start; others after their next fact
 TASK_REQUEST_S: Final = 0.3  # the time budget for recounting changed events in a request
 TASK_REVIEW_S: Final = 5.0  # the same for a review in the background

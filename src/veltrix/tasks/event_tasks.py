@@ -25,6 +25,7 @@ from veltrix.invitations.schemas import InvitationAnswer, InvitationDelivery
 from veltrix.payments.bank.restore_operations import RestoreOperations
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.records import PaymentRecord, Stage
+from veltrix.ports.event_query import UPCOMING
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.people_search import Pending, PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter
@@ -36,7 +37,7 @@ from veltrix.registrations.bounced_mail import BounceAwarePeopleSearch
 from veltrix.registrations.event_totals import HOUR_MS
 from veltrix.tasks.indexes import SearchIndexes
 from veltrix.tasks.kinds import Task, TaskKind
-from veltrix.tasks.organization_tasks import UPCOMING, costs_money
+from veltrix.tasks.organization_tasks import costs_money
 
 
 @dataclass(frozen=True)

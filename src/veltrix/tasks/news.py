@@ -47,7 +47,7 @@ class NotificationState(msgspec.Struct):
     tasks_ms: int = 0
     """The time of the last task notification."""
     sold: dict[str, tuple[int, int]] = {}
-    """Each event's ticket count and amount paid at `summary_ms`, the time of the last summary."""
+    """Each watched event's ticket count and amount paid at `summary_ms`, the time of the last summary."""
     summary_ms: int = 0
 
     def take_tasks(self, listing: TaskListing, now_ms: int) -> list[Task]:
@@ -57,7 +57,7 @@ class NotificationState(msgspec.Struct):
         self.tasks = {
             task_id: last
             for task_id, last in self.tasks.items()
-            if task_id in tasks or last.event in listing.outdated_events
+            if task_id in tasks or last.event in listing.outdated_events or not listing.has_all_events
         }
         if now_ms < self.tasks_ms + limits.TASK_BATCH_MS:
             return []
@@ -83,9 +83,10 @@ class NotificationState(msgspec.Struct):
         if not has_all_totals or (self.summary_ms and now_ms < _next_morning_ms(self.summary_ms, zone)):
             return []
         sales = []
-        for event, view in listing.views.items():
+        self.sold = {event: totals for event, totals in self.sold.items() if event in listing.snapshots}
+        for event, snapshot in listing.snapshots.items():
             tickets_before, paid_before = before = self.sold.get(event, (0, 0))
-            snapshot = listing.snapshots[event]
+            view = listing.views[event]
             tickets, paid_minor = after = occupancy(view)[0] - snapshot.test_tickets, snapshot.paid_minor
             if after != before:
                 self.sold[event] = after

@@ -22,6 +22,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.jobs.runner import JobRunner
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
+from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, RecordStore
 from veltrix.tasks.announcer import News, NewsAnnouncer
@@ -109,9 +110,10 @@ class TaskNotifier:
         listing = await self._tasks.review(organizer, self._jobs.create_throttle())
         now_ms = self._clock.now_ms()
         previous_state = deepcopy(review.heard)
-        if has_audience and listing.views and review.unsent is None:
+        newest = await self._queries.events(EventQuery(organizer, order=EventOrder.LAST_CREATED), "", 1)
+        if has_audience and newest and review.unsent is None:
             # The newest event supplies the time zone and the language of the notifications.
-            newest_spec = max(listing.views.values(), key=lambda view: view.event.created_ms).event.spec
+            newest_spec = newest[0].event.spec
             # The `take_*` methods return what is due, and mark it as notified.
             tasks = review.heard.take_tasks(listing, now_ms)
             sales = review.heard.take_sales(listing, newest_spec.time_zone, now_ms)

@@ -128,7 +128,7 @@ class TaskOperations:
             for task in listing.tasks
             if task.is_visible(key)
         ]
-        return OpenTasks(tasks, complete=not listing.outdated_events)
+        return OpenTasks(tasks, complete=listing.has_all_events and not listing.outdated_events)
 
     @Operation(
         "GET",

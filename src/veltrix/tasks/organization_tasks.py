@@ -33,6 +33,7 @@ from veltrix.payments.online.records import DISPUTE, LOST_DISPUTE
 from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.payments.online.webhook_monitor import organizers_with_refused_webhooks
+from veltrix.ports.event_query import UPCOMING, EventOrder, EventQuery
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import NotificationPorts, Ports
@@ -43,7 +44,6 @@ from veltrix.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.tasks.kinds import PAYMENT_ACCOUNT_PAGE, Task, TaskKind
 from veltrix.tasks.unsellable import unsellable_seats, unsellable_slot_places
 
-UPCOMING: Final = (EventStatus.OPEN, EventStatus.CLOSED)
 _STALLED_PAGES: Final = {
     WorkKind.PAYMENT: "/payments/online",
     WorkKind.REFUND: "/payments/online",
@@ -111,7 +111,8 @@ class OrganizationTaskFinder:
         if await self.restores.is_announced(organizer):
             until_ms = restore.restored_ms + -restore.restored_ms % 60_000  # round up to a whole minute
             times = map(format_timestamp, (restore.backup_ms, until_ms))
-            yield Task(TaskKind.RESTORED, values=(*times, views[0].event.spec.time_zone if views else "UTC"))
+            first = await self.ports.queries.events(EventQuery(organizer, order=EventOrder.ID), "", 1)
+            yield Task(TaskKind.RESTORED, values=(*times, first[0].event.spec.time_zone if first else "UTC"))
             for event in (view.event for view in views):
                 if event.spec.hall and event.status in UPCOMING and event.created_ms <= restore.restored_ms:
                     yield Task(TaskKind.RESOLD_SEATS, event.id)

@@ -1,9 +1,9 @@
 """Builds an organizer's to-do list of tasks, such as "3 applications to answer".
 
-Querying every event for each listing would be slow, so each event's tasks are cached in a `Snapshot`, with
-the log position up to which they are current. Suppose that a snapshot has `next_offset` 100. When a fact (the
-record of a change) arrives for that event at offset 120, the snapshot is outdated and gets recomputed. Tasks
-whose causes publish no fact, such as bounced mails, are polled instead.
+Only the `WatchedEvents` are looked at. A series may have hundreds of them, so each event's tasks are cached
+in a `Snapshot`, with the log position up to which they are current. Suppose that a snapshot has `next_offset`
+100. When a fact (the record of a change) arrives for that event at offset 120, the snapshot is outdated and
+gets recomputed. Tasks whose causes publish no fact, such as bounced mails, are polled instead.
 
 Snapshots are only a cache: if they are missing, as after an upgrade, all tasks are computed again.
 """
@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import math
 import zlib
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -24,13 +24,15 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.ports.errors import PortError
-from veltrix.ports.paging import all_events
+from veltrix.ports.event_query import UPCOMING, EventOrder, EventQuery
+from veltrix.ports.paging import find_events
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
 from veltrix.records.store import RecordStore
 from veltrix.tasks.event_tasks import EventTaskFinder
 from veltrix.tasks.kinds import Task, TaskKind
-from veltrix.tasks.organization_tasks import UPCOMING, OrganizationTaskFinder
+from veltrix.tasks.organization_tasks import OrganizationTaskFinder
+from veltrix.tasks.watched_events import WatchedEvents
 
 _SNAPSHOT_RECORD_ID: Final = str(zlib.crc32(" ".join(sorted(TaskKind)).encode()))
 """The id of the snapshot record. It depends on the task kinds, so releases do not share incompatible data."""
@@ -62,6 +64,8 @@ class TaskListing(NamedTuple):
     views: dict[str, EventView]
     snapshots: dict[str, Snapshot]
     outdated_events: set[str]
+    has_all_events: bool
+    """False while past events with tasks may be missing, as after an update."""
 
 
 def _by_urgency(tasks: Iterable[Task]) -> list[Task]:
@@ -90,12 +94,18 @@ def _deduplicate_refunds(tasks: list[Task]) -> Iterator[Task]:
 
 class TaskList:
     def __init__(
-        self, ports: Ports, signer: Signer, organization: OrganizationTaskFinder, events: EventTaskFinder
+        self,
+        ports: Ports,
+        signer: Signer,
+        organization: OrganizationTaskFinder,
+        events: EventTaskFinder,
+        watched: WatchedEvents,
     ) -> None:
         self._queries = ports.queries
         self._clock = ports.clock
         self._organization_finder = organization
         self._event_finder = events
+        self._watched = watched
         self._store = RecordStore(
             ports.documents, signer, ports.entropy, "task_snapshots", dict[str, Snapshot]
         )
@@ -132,7 +142,7 @@ class TaskList:
         snapshot = await self._refresh(view, stored, recompute=stored.next_offset != view.next_offset)
         if (snapshot.counted, snapshot.polled) != (stored.counted, stored.polled):
             await self._save(event.organizer, {event.id: snapshot})
-        listing = await self._listing(event.organizer, [view], {event.id: snapshot})
+        listing = await self._listing(event.organizer, [view], {event.id: snapshot}, has_all_events=True)
         return listing._replace(tasks=[task for task in listing.tasks if task.event in ("", event.id)])
 
     async def of_organizer(self, organizer: str) -> TaskListing:
@@ -141,8 +151,7 @@ class TaskList:
         Changed events and events with polled tasks are refreshed, oldest snapshot first, until
         `TASK_REQUEST_S` has passed.
         """
-        views = [view async for view in all_events(self._queries, organizer)]
-        stored = await self._load(organizer)
+        views, stored, has_all_events = await self._load_watched(organizer)
         deadline_s = self._clock.monotonic_s() + limits.TASK_REQUEST_S
         new_snapshots = {}
         for view in sorted(views, key=lambda view: stored.get(view.event.id, _EMPTY_SNAPSHOT).counted_ms):
@@ -152,15 +161,14 @@ class TaskList:
             if is_due and (new := await self._refresh(view, old, recompute=recompute)) != old:
                 new_snapshots[view.event.id] = new
         await self._save(organizer, new_snapshots)
-        return await self._listing(organizer, views, stored | new_snapshots)
+        return await self._listing(organizer, views, stored | new_snapshots, has_all_events=has_all_events)
 
     async def review(self, organizer: str, throttle: Callable[[], Awaitable[None]]) -> TaskListing:
-        """List the tasks in the background: poll every event, and catch up on missed facts.
+        """List the tasks in the background: poll the watched events, and catch up on missed facts.
 
         Recomputing has a time budget, so upcoming events come first.
         """
-        views = [view async for view in all_events(self._queries, organizer)]
-        stored = await self._load(organizer)
+        views, stored, has_all_events = await self._load_watched(organizer)
         elapsed_s = 0.0
         new_snapshots = {}
         for view in sorted(views, key=lambda view: view.event.status not in UPCOMING):
@@ -173,7 +181,7 @@ class TaskList:
                 await throttle()
                 elapsed_s += self._clock.monotonic_s() - began_s
         await self._save(organizer, new_snapshots)
-        return await self._listing(organizer, views, stored | new_snapshots)
+        return await self._listing(organizer, views, stored | new_snapshots, has_all_events=has_all_events)
 
     def _is_outdated(self, view: EventView, snapshot: Snapshot) -> bool:
         """Whether a fact arrived after the snapshot, or the event has no snapshot yet (offset -1)."""
@@ -186,8 +194,7 @@ class TaskList:
         """Return whether to recompute an event's tasks now.
 
         An event that keeps changing is deferred until it is quiet, for at most `TASK_PAUSE_MAX_MS`. If facts
-        may have been missed, as after a restart, upcoming events are recomputed immediately, and other events
-        at most once a day.
+        may have been missed, as after a restart, the event is recomputed immediately.
         """
         now_ms = self._clock.now_ms()
         if self._is_outdated(view, snapshot):
@@ -198,12 +205,7 @@ class TaskList:
                 return False
             return True
         self._deferred_since_ms.pop(view.event.id, None)
-        may_have_changed = (
-            snapshot.counted_ms <= self._tracking_since_ms and snapshot.next_offset != view.next_offset
-        )
-        return may_have_changed and (
-            view.event.status in UPCOMING or now_ms - snapshot.counted_ms > limits.DAY_MS
-        )
+        return snapshot.counted_ms <= self._tracking_since_ms and snapshot.next_offset != view.next_offset
 
     async def _refresh(self, view: EventView, snapshot: Snapshot, *, recompute: bool) -> Snapshot:
         await asyncio.sleep(0)  # yield to other requests, since some stores never suspend
@@ -218,27 +220,44 @@ class TaskList:
         return msgspec.structs.replace(snapshot, polled=polled)
 
     async def _listing(
-        self, organizer: str, views: list[EventView], stored: dict[str, Snapshot]
+        self, organizer: str, views: list[EventView], stored: dict[str, Snapshot], *, has_all_events: bool
     ) -> TaskListing:
         snapshots = {view.event.id: stored.get(view.event.id, _EMPTY_SNAPSHOT) for view in views}
         candidates = await self._organization_finder.find(organizer, views)
         for snapshot in snapshots.values():
             candidates += snapshot.counted + snapshot.polled
         tasks = {task.id: task for task in _deduplicate_refunds(candidates) if task.count}
+        # A task such as a dispute may name an event that is no longer watched.
+        named = EventQuery(
+            organizer, order=EventOrder.ID, ids={task.event for task in tasks.values()} - {"", *snapshots}
+        )
+        others = [view async for view in find_events(self._queries, named)] if named.ids else []
         return TaskListing(
             _by_urgency(tasks.values()),
-            {view.event.id: view for view in views},
+            {view.event.id: view for view in (*views, *others)},
             snapshots,
             {view.event.id for view in views if self._is_outdated(view, snapshots[view.event.id])},
+            has_all_events,
         )
+
+    async def _load_watched(self, organizer: str) -> tuple[list[EventView], dict[str, Snapshot], bool]:
+        """Return the watched events, their snapshots, and `has_all_events`. Delete the other snapshots."""
+        stored = await self._load(organizer)
+        with_tasks = [event for event, snapshot in stored.items() if snapshot.counted or snapshot.polled]
+        views, has_all_events = await self._watched.find(organizer, with_tasks)
+        await self._save(organizer, dict.fromkeys(stored.keys() - {view.event.id for view in views}))
+        return views, stored, has_all_events
 
     async def _load(self, organizer: str) -> dict[str, Snapshot]:
         record = await self._store.get(organizer, _SNAPSHOT_RECORD_ID)
         return {} if record is None else record.value
 
-    async def _save(self, organizer: str, changes: dict[str, Snapshot]) -> None:
+    async def _save(self, organizer: str, changes: Mapping[str, Snapshot | None]) -> None:
+        """Store the changed snapshots. None deletes an event's snapshot."""
+
+        def merge(old: dict[str, Snapshot] | None) -> dict[str, Snapshot]:
+            return {event: snapshot for event, snapshot in {**(old or {}), **changes}.items() if snapshot}
+
         if changes:
             with suppress(PortError):  # the list is also needed while the disk is full
-                await self._store.update(
-                    organizer, _SNAPSHOT_RECORD_ID, lambda old: (old or {}) | changes, self._clock.now_ms()
-                )
+                await self._store.update(organizer, _SNAPSHOT_RECORD_ID, merge, self._clock.now_ms())

@@ -23,6 +23,7 @@ from veltrix.tasks.notifier import TaskNotifier
 from veltrix.tasks.operations import TaskOperations
 from veltrix.tasks.organization_tasks import OrganizationTaskFinder
 from veltrix.tasks.task_list import TaskList
+from veltrix.tasks.watched_events import WatchedEvents
 
 
 class TaskParts:
@@ -74,7 +75,8 @@ class TaskParts:
             base.notification.deliveries,
             payments.accounts,
         )
-        self.list = TaskList(ports, base.signer, organization, events)
+        watched = WatchedEvents(ports, base.orders, stores.restores)
+        self.list = TaskList(ports, base.signer, organization, events, watched)
         self.operations = TaskOperations(ports, base.settings, self.list, indexes, stores.invitations)
         self.notifier = None
         if console is not None:
