@@ -13,8 +13,9 @@ from pathlib import Path
 from benchmarks.events import create_filled_event, request_json
 from benchmarks.servers import running
 from veltrix.adapters.sql.journal import SqlJournal
+from veltrix.adapters.sql.order_rows import SqlOrderRows
 from veltrix.adapters.sqlite import JournalFile, SqliteLedger, SqliteLog, SqliteNotices, SqliteVault
-from veltrix.adapters.system import SystemEntropy
+from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Envelope, OpenEvent, Register, VerifyEntry
 from veltrix.domain.events.event import Event
@@ -32,6 +33,7 @@ from veltrix.ports.notification.notices import PlannedNotices
 from veltrix.processing.batch import Entry, decide_batch, forget_touched
 from veltrix.processing.loading import load_state
 from veltrix.records.fact_reader import cursor_at
+from veltrix.registrations.order_rows.writer import OrderRowWriter
 
 ENTRIES_FOR_A_TICKET = 50
 _OPEN_FOR_S = 5
@@ -142,6 +144,9 @@ async def _enter(data: Path, event_id: str, entries: int, report_progress: Calla
                 report_progress(f"filling: {start + len(keys):,} of {entries:,} entries")
         await ledger.relayed(0, head.term, state.next_seq - 1)
         await _move_followers(data, *await ledger.facts(0, state.next_seq - 2, 1))
+        rows = SqlOrderRows(await JournalFile.open(data / "journal.db"))
+        stack.push_async_callback(rows.close)
+        await OrderRowWriter(rows, ledger, 1, SystemClock()).catch_up()
 
 
 async def _move_followers(data: Path, last: NumberedFact) -> None:

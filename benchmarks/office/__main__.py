@@ -35,8 +35,6 @@ async def measure(server: servers.Server, orders: int) -> dict[str, float]:
     admin = HttpClient(Target.of(server.url), key["key"], _TIMEOUT_S)
     await request_json(admin, "PUT", "/v1/invoice-details", SELLER | {"vat_id": "DE123456788"})
     requests = [await _addresses(admin, event, number) for number in range(1 + _REQUESTS)]
-    while not (await request_json(admin, "GET", f"/v1/events/{event}/summary"))["complete"]:
-        pass  # each request waits for the search index
     await admin.close()
     await servers.wait_for_notices(server)
     cpu_ms = {}

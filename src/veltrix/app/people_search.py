@@ -1,18 +1,16 @@
 """Runs people searches and event reports in a child process, so that they do not delay registrations.
 
-The child starts on the first request and exits with its parent. Requests and replies are lines of JSON.
+The child starts on the first request and exits with its parent. Messages are pickles after their length.
 """
 
 from __future__ import annotations
 
 import asyncio
-import os
 import pickle
 import sys
-from contextlib import AsyncExitStack
-from typing import Final
-
-import msgspec
+from collections.abc import Sequence
+from contextlib import AsyncExitStack, suppress
+from typing import Any, Final, cast
 
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sqlite import DocumentsFile, SqliteLedger, SqliteVault
@@ -26,7 +24,6 @@ from veltrix.ports.errors import PortError, Unavailable
 from veltrix.ports.people_search import (
     Counts,
     GuestList,
-    Movements,
     PeopleFound,
     PeopleQuery,
     ReportQuery,
@@ -38,31 +35,6 @@ from veltrix.records.notes import NoteStore
 from veltrix.registrations.people_index import PeopleIndex
 
 _LENGTH_BYTES: Final = 8
-_REQUEST_MAX_BYTES: Final = 1024 * 1024
-
-
-class _Request(msgspec.Struct):
-    """A request to the child. One of the first five fields is set; those ending in `_of` hold an event id.
-
-    `offset` and `limit` select a page of payments.
-    """
-
-    query: PeopleQuery | None = None
-    totals_of: str = ""
-    report: ReportQuery | None = None
-    money_of: str = ""
-    guests_of: str = ""
-    offset: int = 0
-    limit: int = 0
-
-
-class _Reply(msgspec.Struct):
-    found: PeopleFound | None = None
-    totals: Totals | None = None
-    counts: Counts | None = None
-    money: Movements | None = None
-    guests: GuestList | None = None
-    error: str = ""
 
 
 class PeopleSearchProcess:
@@ -74,61 +46,51 @@ class PeopleSearchProcess:
         self._process: asyncio.subprocess.Process | None = None
 
     async def find(self, query: PeopleQuery) -> PeopleFound:
-        reply = await self._call(_Request(query))
-        assert reply.found is not None, "a search was asked for"
-        return reply.found
+        return cast(PeopleFound, await self._call("find", query))
 
-    async def totals(self, event: str) -> Totals:
-        """Count an event's registrations."""
-        reply = await self._call(_Request(totals_of=event))
-        assert reply.totals is not None, "totals were asked for"
-        return reply.totals
+    async def search(self, events: Sequence[str], text: str) -> list[PeopleFound]:
+        return cast(list[PeopleFound], await self._call("search", events, text))
+
+    async def totals(self, event: str, wait_s: float = limits.SEARCH_WAIT_S) -> Totals:
+        return cast(Totals, await self._call("totals", event, wait_s))
 
     async def counts(self, query: ReportQuery) -> Counts:
-        """Count an event's sales and form answers."""
-        reply = await self._call(_Request(report=query))
-        assert reply.counts is not None, "counts were requested"
-        return reply.counts
-
-    async def money(self, event: str, offset: int, limit: int) -> Movements:
-        """Return a page of an event's payments."""
-        reply = await self._call(_Request(money_of=event, offset=offset, limit=limit))
-        assert reply.money is not None, "payments were asked for"
-        return reply.money
+        return cast(Counts, await self._call("counts", query))
 
     async def guest_list(self, event: str) -> GuestList:
-        reply = await self._call(_Request(guests_of=event))
-        assert reply.guests is not None, "the guest list was requested"
-        return reply.guests
+        return cast(GuestList, await self._call("guest_list", event))
+
+    async def refresh(self) -> None:
+        if self._process is not None:
+            await self._call("refresh")
 
     async def close(self) -> None:
         """End the process."""
         await self._kill()
 
-    async def _call(self, request: _Request) -> _Reply:
+    async def _call(self, method: str, *arguments: object) -> object:
         async with self._lock:
             try:
                 async with asyncio.timeout(limits.SEARCH_TIMEOUT_S):
-                    line = await self._exchange(msgspec.json.encode(request) + b"\n")
-                reply = msgspec.json.decode(line, type=_Reply)
-            except (OSError, TimeoutError, ValueError) as error:
+                    result, failure = await self._exchange(_message((method, arguments)))
+            except (OSError, EOFError, pickle.UnpicklingError) as error:
                 await self._kill()
                 raise Unavailable(f"people cannot be searched: {type(error).__name__}") from error
             except BaseException:
                 await self._kill()  # a late reply would be mistaken for the next request's
                 raise
-        if reply.error:
-            raise Unavailable(f"people cannot be searched: {reply.error}")
-        return reply
+        if failure:
+            raise Unavailable(f"people cannot be searched: {failure}")
+        return result
 
-    async def _exchange(self, request: bytes) -> bytes:
+    async def _exchange(self, request: bytes) -> Any:
         if self._process is None or self._process.returncode is not None:
             self._process = await self._start()
         process = self._process
         assert process.stdin is not None and process.stdout is not None, "both are pipes"
         process.stdin.write(request)
         await process.stdin.drain()
-        return await process.stdout.readline()
+        return await _receive(process.stdout)
 
     async def _start(self) -> asyncio.subprocess.Process:
         process = await asyncio.create_subprocess_exec(
@@ -136,12 +98,10 @@ class PeopleSearchProcess:
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             env=child_environment(),
-            limit=limits.SEARCH_ANSWER_MAX_BYTES,
             start_new_session=True,  # Ctrl-C is for the platform, which then ends this process
         )
         assert process.stdin is not None, "stdin is a pipe"
-        settings = pickle.dumps(self._config)
-        process.stdin.write(len(settings).to_bytes(_LENGTH_BYTES, "big") + settings)
+        process.stdin.write(_message(self._config))
         return process
 
     async def _kill(self) -> None:
@@ -160,44 +120,31 @@ def people_search(config: Config, stack: AsyncExitStack) -> PeopleSearchProcess:
 
 async def _serve_requests() -> None:
     """Handle requests from standard input until the parent closes it."""
-    settings = _read_exactly(int.from_bytes(_read_exactly(_LENGTH_BYTES), "big"))
-    config: Config = pickle.loads(settings)  # noqa: S301 - written by the platform that started this process
-    loop = asyncio.get_running_loop()
-    reader = asyncio.StreamReader(limit=_REQUEST_MAX_BYTES)
-    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
+    reader = asyncio.StreamReader()
+    await asyncio.get_running_loop().connect_read_pipe(
+        lambda: asyncio.StreamReaderProtocol(reader), sys.stdin
+    )
     async with AsyncExitStack() as stack:
-        index = PeopleIndex(*await _open_stores(config, stack))
+        index = PeopleIndex(*await _open_stores(await _receive(reader), stack))
         stack.push_async_callback(index.close)
-        while request := await reader.readline():
+        while True:
+            method, arguments = await _receive(reader)
             try:
-                reply = await _reply(index, msgspec.json.decode(request, type=_Request))
+                reply = await getattr(index, method)(*arguments), ""
             except PortError as error:
-                reply = _Reply(error=str(error))
-            sys.stdout.buffer.write(msgspec.json.encode(reply) + b"\n")
+                reply = None, str(error) or type(error).__name__
+            sys.stdout.buffer.write(_message(reply))
             sys.stdout.buffer.flush()
 
 
-async def _reply(index: PeopleIndex, request: _Request) -> _Reply:
-    if request.query is not None:
-        return _Reply(await index.find(request.query))
-    if request.report is not None:
-        return _Reply(counts=await index.counts(request.report))
-    if request.guests_of:
-        return _Reply(guests=await index.guest_list(request.guests_of))
-    if request.money_of:
-        return _Reply(money=await index.money(request.money_of, request.offset, request.limit))
-    return _Reply(totals=await index.totals(request.totals_of))
+def _message(content: object) -> bytes:
+    pickled = pickle.dumps(content)
+    return len(pickled).to_bytes(_LENGTH_BYTES, "big") + pickled
 
 
-def _read_exactly(size: int) -> bytes:
-    """Read exactly `size` bytes of standard input. A buffered read could consume the first request."""
-    content = b""
-    while len(content) < size:
-        chunk = os.read(0, size - len(content))
-        if not chunk:
-            raise SystemExit(0)
-        content += chunk
-    return content
+async def _receive(reader: asyncio.StreamReader) -> Any:
+    length = int.from_bytes(await reader.readexactly(_LENGTH_BYTES), "big")
+    return pickle.loads(await reader.readexactly(length))  # noqa: S301 - only parent and child have the pipes
 
 
 async def _open_stores(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault, NoteStore]:
@@ -222,4 +169,5 @@ async def _open_stores(config: Config, stack: AsyncExitStack) -> tuple[Queries, 
 
 
 if __name__ == "__main__":
-    asyncio.run(_serve_requests())
+    with suppress(EOFError):
+        asyncio.run(_serve_requests())

@@ -508,11 +508,14 @@ SEARCH_WAIT_S: Final = 1.0  # how long a search waits for an event to be indexed
 SEARCH_ALL_S: Final = 2.0  # the time budget of a search across events
 SEARCH_ALL_EVENTS: Final = 20  # events in the response to that search
 SEARCH_ALL_ORDERS: Final = 5  # orders per event in that response
-SHARED_INDEX_MIN_ROWS: Final = 500  # an event with fewer registrations gets a temporary index
+SEARCH_CACHED_ROWS_MAX: Final = 250_000  # decrypted registrations in a process's search index
+SEARCH_EVENT_ROWS: Final = 10  # what an event's settings count as
+SEARCH_LOADS_AT_ONCE: Final = 8
+SEARCH_REPLAYED_FACTS_MAX: Final = 10_000  # beyond these and its own rows, an index is loaded again
+SUMMARY_DECRYPTED_MAX: Final = 500  # registrations that a summary waits for, for tags and suspicious orders
 SEARCH_TIMEOUT_S: Final = 20.0
 ANSWERS_LISTED_MAX: Final = 500  # different answers to a question in a report, the most frequent ones
 ANSWER_LISTED_MAX_CHARS: Final = 300
-SEARCH_ANSWER_MAX_BYTES: Final = 64 * 1024 * 1024  # the ids of 1,600,000 registrations
 
 # Tasks and their notifications
 TASK_CASES_MAX: Final = 500  # case ids stored per task
@@ -522,6 +525,7 @@ TASK_WATCHED_MS: Final = RESCHEDULE_AFTER_END_MS + DAY_MS  # how long the task l
 TASK_ORGANIZERS_MAX: Final = 100_000  # reviewed after a start; others after their next fact
 TASK_REQUEST_S: Final = 0.3  # the time budget for recounting changed events in a request
 TASK_REVIEW_S: Final = 5.0  # the same for a review in the background
+TASK_ROWS_WAIT_S: Final = 1.0  # for an event's order rows, if they are far behind
 TASK_POLL_S: Final = 10.0
 TASK_QUIET_MS: Final = 2_000  # how long an event must be unchanged before a review counts it
 TASK_IDLE_MS: Final = 120_000  # between reviews without facts; also the lease of a review

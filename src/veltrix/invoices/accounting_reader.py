@@ -1,6 +1,6 @@
 """Collects the data (the "books") of the monthly accounting export, and closes the month if it is over.
 
-Invoices come from the stored registrations, and fees and payouts from the payment providers' statements.
+Invoices come from the orders that have any, and fees and payouts from the payment providers' statements.
 Charges and payments come from the journal, the list of all movements of money. Each journal row points, by
 `partition` and `seq`, to the fact that caused it: a recorded change with a snapshot of the registration.
 
@@ -36,11 +36,12 @@ from veltrix.journal.journal import Journal
 from veltrix.payments.online.books.statements import ProviderStatements
 from veltrix.payments.online.unaccounted import BookEntry, Unaccounted, UnaccountedStore
 from veltrix.payments.operations import is_imported_reference
-from veltrix.ports.journal import JournalRow
-from veltrix.ports.paging import all_events, read_pages, registration_pages
-from veltrix.ports.queries import Filter
+from veltrix.ports.journal import JournalRow, MonthFilter
+from veltrix.ports.order_rows import Label
+from veltrix.ports.paging import load_events, read_pages
 from veltrix.ports.registration import Ports
 from veltrix.records.refund_accounts import RefundAccountStore
+from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.schemas.personal_data import decrypt_payloads
 
 
@@ -80,6 +81,7 @@ class BooksReader:
         ports: Ports,
         signer: Signer,
         journal: Journal,
+        orders: OrderRows,
         reconciler: InvoiceReconciler,
         statements: ProviderStatements,
     ) -> None:
@@ -87,6 +89,7 @@ class BooksReader:
         self._reconciler = reconciler
         self._ports = ports
         self._journal = journal
+        self._orders = orders
         self._accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
         self._unaccounted = UnaccountedStore(ports.documents, ports.queries, signer, ports.entropy)
         self._closings = ClosingStore(ports.documents, signer, ports.entropy)
@@ -102,9 +105,8 @@ class BooksReader:
         now_ms = self._ports.clock.now_ms()
         closed_months = await self._closings.load(organizer)
         closing = closed_months.closings.get(month)
-        should_close = closing is None and _is_over(
-            month, (await self._load_events(organizer)).values(), now_ms
-        )
+        zones = [terms.time_zone for terms in (await self._orders.event_terms(organizer)).values()] or ["UTC"]
+        should_close = closing is None and _is_over(month, zones, now_ms)
         late_statements = (
             {} if closing is None else await self._late_statements(organizer, closed_months, closing)
         )
@@ -116,14 +118,16 @@ class BooksReader:
             cutoff_ms = self._ports.clock.now_ms()
             await self._reconciler.correct_now(organizer)
         journal_position = await self._journal.catch_up()
-        events = await self._load_events(organizer)
+        invoiced = await self._orders.of_organizer(organizer, Label.INVOICED)
+        with_money = [event for event, _ in await self._journal.totals(MonthFilter(organizer))]
+        events = await load_events(self._ports.queries, [*invoiced, *with_money])
         titles = {event.id: event.spec.title for event in events.values()}
         report = MonthlyReport(
             month,
             closed_months,
             journal_position if closing is None else closing.position,
             titles if closing is None else titles | closing.titles,  # later renames do not show
-            *await self._load_documents(events.values(), give_way),
+            *await self._load_documents(events, invoiced, give_way),
         )
         async for rows in self._rows_by_fact(organizer, give_way):
             report.add_fact(rows)
@@ -145,7 +149,8 @@ class BooksReader:
             organizer, closed_months, report.closing(cutoff_ms, is_read_by_account), now_ms
         ):
             return None
-        unaccounted = await self._unaccounted_lines(organizer, month, events)
+        # This money belongs to no event, so its day is taken in the time zone of the oldest event.
+        unaccounted = await self._unaccounted_lines(organizer, month, zones[0])
         return Books(
             report, month_cash_lines, unaccounted, provider_balance, await self._load_buyers(report, give_way)
         )
@@ -173,11 +178,7 @@ class BooksReader:
                 await give_way()
         return buyers
 
-    async def _unaccounted_lines(
-        self, organizer: str, month: str, events: Mapping[str, Event]
-    ) -> list[UnaccountedLine]:
-        # This money belongs to no event, so its day is taken in the time zone of the oldest event.
-        zone = min(events.values(), key=lambda event: event.created_ms).spec.time_zone if events else "UTC"
+    async def _unaccounted_lines(self, organizer: str, month: str, zone: str) -> list[UnaccountedLine]:
         lines = [
             UnaccountedLine(day, entry, item)
             for item in await self._unaccounted.list_for_accounting(organizer)
@@ -186,18 +187,17 @@ class BooksReader:
         ]
         return sorted(lines, key=lambda line: (line.entry.at_ms, line.item.provider_id))
 
-    async def _load_events(self, organizer: str) -> dict[str, Event]:
-        return {view.event.id: view.event async for view in all_events(self._ports.queries, organizer)}
-
     async def _load_documents(
-        self, events: Iterable[Event], give_way: Throttle
+        self,
+        events: Mapping[str, Event],
+        pages: Mapping[str, AsyncIterator[list[Registration]]],
+        give_way: Throttle,
     ) -> tuple[list[ReportDocument], dict[str, str]]:
         """Return all invoices and credit notes of the events, and the result of `_invoiced_orders`."""
         documents: list[ReportDocument] = []
         invoice_by_transferred_order: dict[str, tuple[str, int]] = {}
-        for event in events:
-            async for page in registration_pages(self._ports.queries, Filter(event.id)):
-                invoiced = [registration for registration in page if registration.invoices]
+        for event in (event for event in events.values() if event.id in pages):
+            async for invoiced in pages[event.id]:
                 all_texts = await read_texts(self._ports.vault, invoiced)
                 for registration, own_texts in zip(invoiced, all_texts, strict=True):
                     for invoice, texts in zip(registration.invoices or (), own_texts, strict=True):
@@ -303,7 +303,6 @@ def _invoiced_orders(
     return first_orders
 
 
-def _is_over(month: str, events: Iterable[Event], now_ms: int) -> bool:
+def _is_over(month: str, zones: Iterable[str], now_ms: int) -> bool:
     """Whether the month has ended in the time zones of all events."""
-    zones = {event.spec.time_zone for event in events} or {"UTC"}
-    return all(f"{local_day(now_ms, zone):%Y-%m}" > month for zone in zones)
+    return all(f"{local_day(now_ms, zone):%Y-%m}" > month for zone in set(zones))

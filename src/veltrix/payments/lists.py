@@ -1,8 +1,8 @@
 """Lists the money that an event received and returned: GET /v1/events/{event}/payments.
 
-The list merges two sources. The search index of registrations has the payments and the successful refunds.
+The list merges two sources. The order rows have the payments and the successful refunds.
 The journal, the append-only accounting record, adds chargebacks and refunds that came back. If a buyer pays
-50 EUR and the bank later bounces the refund, the index supplies +50, and the journal supplies -50 and +50.
+50 EUR and the bank later bounces the refund, the rows supply +50, and the journal supplies -50 and +50.
 """
 
 from __future__ import annotations
@@ -21,9 +21,10 @@ from veltrix.journal.journal import Journal
 from veltrix.journal.operations import catch_up
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.journal import JournalRow, RowFilter, RowPosition
-from veltrix.ports.people_search import Movement, PeopleSearch
+from veltrix.ports.order_rows import Movement
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
+from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
@@ -55,7 +56,7 @@ class PaymentRow(msgspec.Struct):
 
 
 class PaymentPage(msgspec.Struct):
-    """A page of payments, the newest first. `complete` is false while they are still being read."""
+    """A page of payments, the newest first. `complete` is always true."""
 
     items: list[PaymentRow]
     next_cursor: str | None
@@ -64,11 +65,11 @@ class PaymentPage(msgspec.Struct):
 
 
 class PaymentListOperations:
-    def __init__(self, queries: Queries, vault: Vault, people: PeopleSearch, journal: Journal) -> None:
+    def __init__(self, queries: Queries, vault: Vault, orders: OrderRows, journal: Journal) -> None:
         self._journal = journal
         self._queries = queries
         self._vault = vault
-        self._people = people
+        self._orders = orders
         # An LRU cache by event id: the journal position read so far, and the rows found up to it.
         self._journal_cache: dict[str, tuple[RowPosition | None, list[JournalRow]]] = {}
 
@@ -89,14 +90,16 @@ class PaymentListOperations:
     async def list_payments(self, key: ApiKey, query: Query, event: Event) -> PaymentPage:
         offset = parse_cursor(query, "payments", event.id, int) or 0
         limit = page_size(query)
-        # Read the search index from the start, because the offset applies to the merged list.
-        page = await self._people.money(event.id, offset=0, limit=offset + limit)
+        # Read the rows from the start, because the offset applies to the merged list.
+        orders = await self._orders.of_event(event.id)
+        movements, total = await orders.movements(offset + limit)
         journal_movements = await self._only_in_journal(event)
         merged = sorted(
-            [*journal_movements, *page.items], key=lambda item: (item.at_ms, item.registration), reverse=True
+            [*journal_movements, *movements], key=lambda item: (item.at_ms, item.registration), reverse=True
         )
-        page = replace(page, items=tuple(merged[offset:][:limit]), total=page.total + len(journal_movements))
-        ids = dict.fromkeys(movement.registration for movement in page.items)
+        page = merged[offset:][:limit]
+        total += len(journal_movements)
+        ids = dict.fromkeys(movement.registration for movement in page)
         loaded = [await self._queries.registration(registration_id) for registration_id in ids]
         registrations = [registration for registration in loaded if registration is not None]
         decrypted = await decrypt_registrations(self._vault, registrations)
@@ -105,9 +108,7 @@ class PaymentListOperations:
             for registration, personal_data in zip(registrations, decrypted, strict=True)
         }
         rows = []
-        for movement in (
-            movement for movement in page.items if movement.registration in details_by_registration
-        ):
+        for movement in (movement for movement in page if movement.registration in details_by_registration):
             registration, contact, statement = details_by_registration[movement.registration]
             # If the ticket was transferred since, name the earlier holder whose money this is.
             payers = await previous_holders(self._queries, self._vault, key, registration, movement.payers)
@@ -128,9 +129,9 @@ class PaymentListOperations:
                     payer=", ".join(payer.name for payer in payers.values()) or UNSET,
                 )
             )
-        end = offset + len(page.items)
-        next_cursor = encode_cursor("payments", event.id, end) if end < page.total else None
-        return PaymentPage(rows, next_cursor, page.total, page.complete)
+        end = offset + len(page)
+        next_cursor = encode_cursor("payments", event.id, end) if end < total else None
+        return PaymentPage(rows, next_cursor, total, complete=True)
 
     async def _refunds_and_chargebacks(self, event: Event) -> list[JournalRow]:
         """Return the event's refund and chargeback rows, newest first.
@@ -153,7 +154,7 @@ class PaymentListOperations:
         return sorted(rows, key=lambda journal_row: journal_row.cash_position, reverse=True)
 
     async def _only_in_journal(self, event: Event) -> list[Movement]:
-        """Return the movements that the search index lacks: chargebacks, and refunds that were returned."""
+        """Return the movements that the order rows lack: chargebacks, and refunds that were returned."""
         movements, sent_ms_by_refund = dict[tuple[int, EntryKind], Movement](), dict[str, int]()
         for journal_row in await self._refunds_and_chargebacks(event):
             entry = journal_row.row

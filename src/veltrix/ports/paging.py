@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
 from veltrix.domain import limits
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
@@ -62,6 +63,16 @@ async def recent_events(queries: Queries, query: EventQuery, now_ms: int) -> lis
         view.event.id: view async for view in find_events(queries, replace(query, ends_after_ms=now_ms))
     }
     return sorted(views.values(), key=lambda view: view.event.spec.starts_ms(), reverse=True)
+
+
+async def load_events(queries: Queries, ids: Iterable[str]) -> dict[str, Event]:
+    """Return those of the events that exist, sorted by id."""
+    events = {}
+    for event_id in sorted(set(ids)):
+        if view := await queries.event(event_id):
+            events[event_id] = view.event
+        await asyncio.sleep(0)
+    return events
 
 
 def registration_pages(

@@ -9,16 +9,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import ClassVar, Protocol
+from typing import Protocol
 
 from msgspec import UNSET
 
-from veltrix.domain.accounts.journal import EntryKind
-from veltrix.domain.events.event import Event, EventStatus
-from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
-from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus
-from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
-from veltrix.domain.slots.schedule import tickets_without_slot
+from veltrix.domain import limits
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.ports.queries import Filter
 
 
@@ -35,26 +31,6 @@ class Pending(StrEnum):
     """A ticket that is valid only for a time slot has no slot."""
     CANCELLED_DAY = "cancelled_day"
     """A ticket is for a day of the event that was cancelled."""
-
-    def applies(self, event: Event, registration: Registration) -> bool:
-        """Return whether the registration has this kind of open issue."""
-        if self is Pending.SLOT:
-            return registration.status is RegistrationStatus.CONFIRMED and any(
-                ticket.price_minor or ticket.arranged
-                for ticket in tickets_without_slot(event.spec, registration)
-            )
-        if self is Pending.CANCELLED_DAY:
-            has_tickets = registration.status in SEATED and event.status is not EventStatus.CANCELLED
-            return has_tickets and bool(tickets_on_cancelled_days(event.spec, registration))
-        if self is Pending.TRANSFER:
-            return registration.overdue_since_ms is not None
-        if self is Pending.SHORTFALL:
-            # The hold is overdue, and no unmatched transfer (`questions`) awaits review.
-            payment = registration.payment
-            return bool(
-                registration.hold_deadline_ms and payment and payment.overdue and not payment.questions
-            )
-        return elsewhere_refund_minor(event, registration) > 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,41 +87,13 @@ class PeopleFound:
 
 @dataclass(frozen=True, slots=True)
 class Totals:
-    """An event's statistics.
+    """An event's figures that come from personal data. `complete` is as in `PeopleFound`."""
 
-    Hours are numbered from the Unix epoch, and `complete` is as in `PeopleFound`.
-
-    `counted` holds these counters:
-
-    - `registrations`, `payments`: registrations by status, and by payment state.
-    - `taken`, `waiting`, `checked_in`: tickets by ticket type.
-    - `entered`: tickets requested by undecided draw entries, by ticket type.
-    - `with_ticket`: active registrations by ticket type.
-    - `money`: amounts in minor units, such as `paid`, `due`, `refund` and `returned`.
-    - `received`: amounts received, by payment source.
-    - `transfer_hours`: reservations that await a bank transfer, by the hour of their deadline.
-    - `practice`: the `tickets` and `paid` amount of test mode orders, which the other counters include.
-    """
-
-    COUNTED: ClassVar = (
-        "registrations", "taken", "waiting", "checked_in", "with_ticket", "payments", "money", "received",
-        "entered", "transfer_hours", "practice",
-    )  # fmt: skip
-
-    counted: dict[str, dict[str, int]]
-    hours: dict[int, int]
-    """The number of registrations by hour of arrival."""
-    complete: bool
-    tickets: dict[int, int] = field(default_factory=dict)
-    """The current number of tickets, by the hour in which their registration arrived."""
+    complete: bool = True
     tags: dict[str, int] = field(default_factory=dict)
     """The number of registrations with each tag."""
     metadata: dict[str, int] = field(default_factory=dict)
     """The number of registrations with each metadata key."""
-    mail_returned: int = 0
-    """The number of registrations whose mail bounced."""
-    twice: int = 0
-    """The number of active registrations whose contact has several."""
     suspicious: Sequence[SuspiciousGroup] = ()
 
 
@@ -210,31 +158,6 @@ class Counts:
 
 
 @dataclass(frozen=True, slots=True)
-class Movement:
-    """A payment or, with a negative amount, a refund. `at_ms` is 0 if unknown, and `day` is set if the money
-    moved earlier. `payers` are the orders of those whose money it is."""
-
-    registration: str
-    source: str
-    amount_minor: int
-    at_ms: int
-    reference: str
-    id: str
-    day: str
-    payers: tuple[str, ...]
-    kind: EntryKind = EntryKind.PAYMENT
-
-
-@dataclass(frozen=True, slots=True)
-class Movements:
-    """Some movements of money in an event, the newest first, and how many there are in all."""
-
-    items: tuple[Movement, ...]
-    total: int
-    complete: bool
-
-
-@dataclass(frozen=True, slots=True)
 class GuestList:
     """An event's registrations, keyed by the address hashes of contacts and guests and by invitation number.
 
@@ -276,20 +199,27 @@ class PeopleSearch(Protocol):
         """
         ...
 
-    async def totals(self, event: str) -> Totals:
-        """Count an event's registrations. Raises `Unavailable`."""
+    async def search(self, events: Sequence[str], text: str) -> list[PeopleFound]:
+        """Return the first matches in each of one organizer's events. Raises `Unavailable`.
+
+        The list ends early once `limits.SEARCH_ALL_S` have passed, or before an event that is still loading.
+        """
+        ...
+
+    async def totals(self, event: str, wait_s: float = limits.SEARCH_WAIT_S) -> Totals:
+        """Count, after waiting for up to `wait_s` while the event is loading. Raises `Unavailable`."""
         ...
 
     async def counts(self, query: ReportQuery) -> Counts:
         """Count an event's sales and answers. Raises `Unavailable`."""
         ...
 
-    async def money(self, event: str, offset: int, limit: int) -> Movements:
-        """Return an event's payments and refunds. Raises `Unavailable`."""
-        ...
-
     async def guest_list(self, event: str) -> GuestList:
         """Return who is registered for an event. Raises `Unavailable`."""
+        ...
+
+    async def refresh(self) -> None:
+        """Apply all changes now, so that erased people leave the memory. Raises `Unavailable`."""
         ...
 
     async def close(self) -> None:

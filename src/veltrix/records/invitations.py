@@ -152,6 +152,11 @@ class InvitationStore:
                 if invitation.person == hashes.get(event):
                     yield event, LinkedInvitation(invitation, block.messages[invitation.message])
 
+    async def inviting_events(self, organizer: str) -> set[str]:
+        """Return the ids of the events that have invitations."""
+        pages = self._records.pages(organizer, size=_BLOCKS_PER_READ)
+        return {record.document.event async for record in rows_of(pages)}
+
     async def last_number(self, organizer: str, event: str) -> int:
         """Return the greatest number that was ever given out; 0 if nobody was invited."""
         page = await self._records.page(organizer, limit=1, event=event)

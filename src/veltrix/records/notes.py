@@ -57,6 +57,7 @@ class NoteChange:
     key_id: str = ""
     erased: bool = False
     """Whether the encryption key `key_id` was destroyed, which makes the note unreadable."""
+    event: str = ""
 
 
 class NoteStore:
@@ -79,6 +80,9 @@ class NoteStore:
         changes = await self._decrypt(await self._records.latest(organizer, registrations))
         return {change.registration: change for change in changes}
 
+    async def has_any(self, organizer: str, event: str) -> bool:
+        return bool(await self._records.page(organizer, limit=1, event=event))
+
     async def changes(self, organizer: str, registration: str) -> list[NoteChange]:
         """Return all changes of a note, the newest first."""
         limit = limits.NOTE_CHANGES_KEPT
@@ -86,7 +90,7 @@ class NoteStore:
 
     async def changes_since(self, organizer: str, event: str, at_ms: int) -> AsyncIterator[list[NoteChange]]:
         """Yield the changes in an event from this time on, in pages, the newest first. Slightly older ones
-        may be included."""
+        may be included. An empty `event` selects all events."""
         # Usually little has changed, so start with a small page.
         size = _FIRST_PAGE_SIZE
         cursor = None
@@ -156,7 +160,11 @@ class NoteStore:
             number = int(record.id.rpartition(".")[2])
             at_ms = document.created_ms
             key_id = record.value.key
-            changes.append(NoteChange(document.about, note, number, at_ms, key_id, erased=key is None))
+            changes.append(
+                NoteChange(
+                    document.about, note, number, at_ms, key_id, erased=key is None, event=document.event
+                )
+            )
         return changes
 
 

@@ -1,64 +1,23 @@
-"""Adds bounced mail to the people search: the `mail=returned` filter, and the count in the event summary.
-
-The search index knows nothing about deliveries, so this wrapper reads them from the notification store.
-"""
+"""Finds the registrations whose mail bounced, for the `mail=returned` filter, the summary and a task."""
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
 from veltrix.ports.notification.notices import Delivery, NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Reason
-from veltrix.ports.people_search import (
-    Counts,
-    GuestList,
-    Movements,
-    PeopleFound,
-    PeopleQuery,
-    PeopleSearch,
-    ReportQuery,
-    Totals,
-)
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
 
 _UNDELIVERABLE: Final = frozenset({NoticeStatus.REFUSED, NoticeStatus.DEAD})
 
 
-class BounceAwarePeopleSearch:
-    """Implements `PeopleSearch` by wrapping another implementation."""
-
-    def __init__(self, people: PeopleSearch, ports: NotificationPorts, queries: Queries) -> None:
-        self._people = people
+class BouncedMail:
+    def __init__(self, ports: NotificationPorts, queries: Queries) -> None:
         self._ports = ports
         self._queries = queries
-
-    async def find(self, query: PeopleQuery) -> PeopleFound:
-        if query.mail_returned:
-            bounced = await self.bounced_registrations(query.wanted.event)
-            if query.registrations is not None:
-                bounced &= query.registrations
-            query = replace(query, registrations=bounced, mail_returned=False)
-        return await self._people.find(query)
-
-    async def totals(self, event: str) -> Totals:
-        totals = await self._people.totals(event)
-        return replace(totals, mail_returned=len(await self.bounced_registrations(event)))
-
-    async def counts(self, query: ReportQuery) -> Counts:
-        return await self._people.counts(query)
-
-    async def money(self, event: str, offset: int, limit: int) -> Movements:
-        return await self._people.money(event, offset, limit)
-
-    async def guest_list(self, event: str) -> GuestList:
-        return await self._people.guest_list(event)
-
-    async def close(self) -> None:
-        await self._people.close()
 
     async def bounced_registrations(self, event: str) -> frozenset[str]:
         """Return the ids of active registrations in which mail to the contact or a ticket holder bounced.

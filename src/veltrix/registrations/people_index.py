@@ -4,42 +4,38 @@ Personal data is encrypted at rest, so the database cannot search it. Instead, a
 decrypts all its registrations into `_IndexEntry` objects. Each later search first applies the facts
 (committed changes) since then. Texts are "folded" to ignore case and accents.
 
-The index also keeps running totals for summaries and reports: when a registration changes, its old state is
-subtracted and its new state added. It runs outside the process that handles registrations.
+The index also keeps running totals for reports: when a registration changes, its old state is subtracted and
+its new state added. It runs outside the process that handles registrations.
 """
 
 from __future__ import annotations
 
 import asyncio
 import sys
-from collections import Counter, OrderedDict
-from collections.abc import Iterable, Iterator
+from collections import Counter, OrderedDict, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from operator import attrgetter
 from typing import Final
-
-from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import ERASURE, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.payment_reference import payment_references
-from veltrix.domain.orders.registration import ACTIVE, SEATED, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus
 from veltrix.domain.seats.hall import TABLE_MARK
 from veltrix.domain.slots.timetable import event_slots
-from veltrix.domain.statement import Statement, statement_of, without_test_money
 from veltrix.encoding.encryption import Answer, Person, PersonalData
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.email_addresses import mailbox_of
 from veltrix.formatting.name_matching import fold_name, search_key, search_words
+from veltrix.ports.order_rows import Label
 from veltrix.ports.paging import read_pages, registration_pages
 from veltrix.ports.people_search import (
     Counts,
     GuestList,
-    Movement,
-    Movements,
     PeopleFound,
     PeopleQuery,
     ReportQuery,
@@ -49,7 +45,7 @@ from veltrix.ports.people_search import (
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
 from veltrix.records.notes import NoteStore
-from veltrix.registrations.event_totals import EventTotals, payment_movements
+from veltrix.registrations.order_rows.figures import labels_of, order_row, rows_outdated_by
 from veltrix.registrations.report_totals import ReportAnswers, ReportTotals, report_answers_of
 from veltrix.registrations.suspicious_holds import suspicious_groups
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -75,9 +71,8 @@ class _IndexEntry:
     """The answers counted in reports, or None if the registration was cancelled while waitlisted."""
     mailbox: str = ""
     """The contact's normalized address, used to detect many unpaid orders from one mailbox."""
-    statement: Statement | None = None
-    """The amounts owed and paid. Cached like `payment_states`, because computing them is slow."""
-    payment_states: tuple[PaymentState, ...] = ()
+    labels: int = 0
+    """The bits of the order row's labels. Comparing a `Label` would be much slower."""
 
 
 @dataclass(slots=True)
@@ -93,25 +88,14 @@ class _IndexedNote:
 class _EventIndex:
     """The index of one event, and how far it has applied facts and note changes."""
 
-    last_fact_seq: int
+    last_fact_seq: int = 0
     event: Event | None = None
     notes: dict[str, _IndexedNote] = field(default_factory=dict)
     last_note_change_ms: int = 0
     entries: dict[str, _IndexEntry] = field(default_factory=dict)
-    totals: EventTotals = field(default_factory=EventTotals)
     report: ReportTotals = field(default_factory=ReportTotals)
     load_task: asyncio.Task[None] | None = None
-    movements: list[Movement] | None = None
-    """The cached payments and refunds, newest first; None after an entry has changed."""
-
-    def add_to_totals(self, entry: _IndexEntry) -> None:
-        """Compute the entry's amounts owed and paid, and add the entry to the totals."""
-        if self.event is not None and entry.registration.payment is not UNSET:
-            statement = statement_of(self.event, entry.registration)
-            entry.statement = without_test_money(self.event, entry.registration, statement)
-            entry.payment_states = statement.states
-        self.totals.add(entry.registration, entry.statement)
-        self.movements = None
+    is_loaded: bool = False
 
     def suspicious(self) -> list[SuspiciousGroup]:
         if self.event is None or self.event.spec.payment is None:
@@ -119,117 +103,66 @@ class _EventIndex:
         orders = ((entry.registration, entry.mailbox) for entry in self.entries.values())
         return suspicious_groups(self.event.spec, orders)
 
-    def load_failed(self) -> bool:
-        """Return whether the initial load failed and must be retried."""
-        return self.load_task is not None and self.load_task.done() and self.load_task.exception() is not None
+    @property
+    def rows(self) -> int:
+        """The size in memory. An event's settings count as some rows."""
+        return limits.SEARCH_EVENT_ROWS + len(self.entries)
 
 
 class PeopleIndex:
-    """Implements `PeopleSearch` with an LRU cache of event indexes. While an event is still loading, results
-    cover the registrations loaded so far and have `complete` false."""
+    """Implements `PeopleSearch` with an LRU cache of event indexes, which is bounded by rows.
 
-    def __init__(
-        self,
-        queries: Queries,
-        vault: Vault,
-        notes: NoteStore | None = None,
-        events_max: int = limits.SEARCHED_EVENTS_MAX,
-    ) -> None:
+    While an event is still loading, results cover the registrations loaded so far and have `complete` false.
+    """
+
+    def __init__(self, queries: Queries, vault: Vault, notes: NoteStore) -> None:
         self._queries = queries
         self._vault = vault
         self._notes = notes
-        self._events_max = events_max
         self._events: OrderedDict[str, _EventIndex] = OrderedDict()
+        self._loads = asyncio.Semaphore(limits.SEARCH_LOADS_AT_ONCE)
+        self._update_lock = asyncio.Lock()
 
     async def find(self, query: PeopleQuery) -> PeopleFound:
-        index, complete = await self._updated_index(query.wanted.event)
-        entries, notes = list(reversed(index.entries.values())), index.notes  # newest first
-        if query.twice:
-            entries = _duplicate_entries(entries)
-        if query.suspicious:
-            # The value is "true" for all groups of suspicious unpaid orders, or the id of one group.
-            groups = [group for group in index.suspicious() if query.suspicious in ("true", group.id)]
-            suspicious = {key for group in groups for key in group.registrations}
-            entries = [entry for entry in entries if entry.registration.id in suspicious]
-        if query.pending and (event := index.event):
-            entries = [entry for entry in entries if query.pending.applies(event, entry.registration)]
-        if query.registrations is not None:
-            entries = [entry for entry in entries if entry.registration.id in query.registrations]
-        if query.slot and index.event:
-            entries = _entries_in_slot(entries, index.event, query.slot)
-        if query.tags:
-            tags = set(map(fold_name, query.tags))
-            tagged = {key for key, note in notes.items() if not tags.isdisjoint(note.tags)}
-            entries = [entry for entry in entries if entry.registration.id in tagged]
-        seat_matches = _ids_matching_seat(entries, query.text)
-        for word, phonetic in search_words(query.text):
-            note_matches = {key for key, note in notes.items() if word in note.text or phonetic in note.text}
-            # The newline anchors the word at the start of a code. NUL matches no code.
-            code_prefix = f"\n{word}" if len(word) >= _CODE_PREFIX_MIN_CHARS else "\0"
-            entries = [
-                entry
-                for entry in entries
-                if word in entry.text
-                or phonetic in entry.text
-                or code_prefix in entry.codes
-                or (seat_matches and entry.registration.id in seat_matches)
-                or (note_matches and entry.registration.id in note_matches)
-            ]
-        if query.answer is not None:
-            question = query.answer[0]
-            answer = fold_name(query.answer[1].strip())
-            entries = [entry for entry in entries if _has_value(entry.answers, question, answer)]
-        if query.metadata is not None:
-            key = query.metadata[0]
-            text = fold_name(query.metadata[1].strip())
-            entries = [entry for entry in entries if _has_value(entry.metadata, key, text)]
-        row_filter = query.wanted
-        if row_filter.payments is not None:
-            entries = [entry for entry in entries if not row_filter.payments.isdisjoint(entry.payment_states)]
-            row_filter = replace(row_filter, payments=None)
-        if row_filter != Filter(row_filter.event):  # it has conditions besides the event
-            entries = [entry for entry in entries if row_filter.matches(entry.registration)]
-        if index.event is not None and index.event.spec.draw is not None:  # a lottery reorders registrations
-            sort_attribute = "registration.undrawn_arrival" if query.undrawn_order else "registration.arrival"
-            entries.sort(key=attrgetter(sort_attribute), reverse=True)
-        page = entries[query.offset :][: query.limit]
-        return PeopleFound(tuple(entry.registration.id for entry in page), len(entries), complete)
+        return _find(await self._updated_index(query.wanted.event), query)
 
-    async def totals(self, event: str) -> Totals:
-        index, complete = await self._updated_index(event)
+    async def search(self, events: Sequence[str], text: str) -> list[PeopleFound]:
+        now_s = asyncio.get_running_loop().time
+        deadline_s = now_s() + limits.SEARCH_ALL_S
+        await self._catch_up(events)
+        results = []
+        for event in events:
+            index = await self._index_of(event, limits.SEARCH_WAIT_S)
+            if not index.is_loaded:
+                break
+            results.append(_find(index, PeopleQuery(Filter(event), text, limit=limits.SEARCH_ALL_ORDERS)))
+            if now_s() > deadline_s:
+                break
+        return results
+
+    async def totals(self, event: str, wait_s: float = limits.SEARCH_WAIT_S) -> Totals:
+        index = await self._updated_index(event, wait_s)
         tag_spellings: dict[str, str] = {}
         for note in index.notes.values():
             tag_spellings |= note.tags
         counts = Counter(tag for note in index.notes.values() for tag in note.tags)
         tags = {tag_spellings[tag]: count for tag, count in counts.most_common(limits.TAGS_SHOWN_MAX)}
         metadata_counts = Counter(key for entry in index.entries.values() for key, _ in entry.metadata)
-        duplicates = len(_duplicate_entries(index.entries.values()))
-        metadata = dict(metadata_counts.most_common())
-        return replace(
-            index.totals.totals(complete=complete), tags=tags, metadata=metadata, twice=duplicates,
-            suspicious=index.suspicious(),
-        )  # fmt: skip
+        return Totals(index.is_loaded, tags, dict(metadata_counts.most_common()), index.suspicious())
 
     async def counts(self, query: ReportQuery) -> Counts:
-        index, complete = await self._updated_index(query.event)
-        return replace(index.report.counts(query), complete=complete)
-
-    async def money(self, event: str, offset: int, limit: int) -> Movements:
-        """Return a page of the event's payments and refunds, the newest first."""
-        index, complete = await self._updated_index(event)
-        if index.movements is None:
-            index.movements = payment_movements(
-                (key, entry.statement) for key, entry in index.entries.items() if entry.statement is not None
-            )
-            index.movements.sort(key=attrgetter("at_ms", "registration"), reverse=True)
-        return Movements(tuple(index.movements[offset : offset + limit]), len(index.movements), complete)
+        index = await self._updated_index(query.event)
+        return replace(index.report.counts(query), complete=index.is_loaded)
 
     async def guest_list(self, event: str) -> GuestList:
-        index, complete = await self._updated_index(event)
-        guests = GuestList(complete=complete)
+        index = await self._updated_index(event)
+        guests = GuestList(complete=index.is_loaded)
         for entry in index.entries.values():
             guests.add(entry.registration)
         return guests
+
+    async def refresh(self) -> None:
+        await self._catch_up(list(self._events))
 
     async def close(self) -> None:
         for index in self._events.values():
@@ -237,103 +170,137 @@ class PeopleIndex:
                 index.load_task.cancel()
         self._events.clear()
 
-    async def _updated_index(self, event: str) -> tuple[_EventIndex, bool]:
-        """Return the event's up-to-date index, and whether it is fully loaded. Waits briefly for a load in
-        progress."""
-        index = await self._get_or_start_loading(event)
-        complete = index.load_task is not None and index.load_task.done()
-        if complete:
-            await self._catch_up(event, index)
-        elif index.load_task is not None:
-            await asyncio.wait([index.load_task], timeout=limits.SEARCH_WAIT_S)
-            complete = index.load_task.done() and not index.load_task.cancelled()
-            if complete:
-                index.load_task.result()  # re-raises the load's error
-        return index, complete
+    async def _updated_index(self, event: str, wait_s: float = limits.SEARCH_WAIT_S) -> _EventIndex:
+        await self._catch_up([event])
+        return await self._index_of(event, wait_s)
 
-    async def _get_or_start_loading(self, event: str) -> _EventIndex:
+    async def _index_of(self, event: str, wait_s: float) -> _EventIndex:
+        """Return the event's index, after starting its load if necessary and waiting briefly for it."""
         index = self._events.get(event)
-        if index is None or index.load_failed():
-            # Note the last fact before loading, so that changes during the load are applied afterwards.
-            head = await self._queries.head(partition_of(event))
-            index = self._events[event] = _EventIndex(last_fact_seq=0 if head is None else head.next_seq - 1)
+        if index is None:
+            index = self._events[event] = _EventIndex()
             index.load_task = asyncio.create_task(self._load(event, index), name="people/load")
-            while len(self._events) > self._events_max:
-                _, oldest = self._events.popitem(last=False)
-                if oldest.load_task is not None:  # requests may still be waiting for it
-                    asyncio.get_running_loop().call_later(limits.SEARCH_WAIT_S, oldest.load_task.cancel)
         self._events.move_to_end(event)
+        if index.load_task and not index.is_loaded:
+            done, _ = await asyncio.wait([index.load_task], timeout=wait_s)
+            if done and not index.load_task.cancelled():
+                index.load_task.result()  # re-raises the load's error
         return index
 
     async def _load(self, event: str, index: _EventIndex) -> None:
-        view = await self._queries.event(event)
-        index.event = None if view is None else view.event
-        async for page in registration_pages(self._queries, Filter(event)):
-            for start in range(0, len(page), _BATCH_SIZE):
-                await self._index_registrations(index, page[start : start + _BATCH_SIZE])
-                await asyncio.sleep(0)
-        await self._catch_up(event, index)
+        try:
+            async with self._loads:
+                # Note the last fact before loading, so that changes during the load are applied afterwards.
+                index.last_fact_seq = await self._last_seq(partition_of(event))
+                if view := await self._queries.event(event):
+                    index.event = view.event
+                    async for page in registration_pages(self._queries, Filter(event), _BATCH_SIZE):
+                        await self._index_registrations(index, page)
+                        self._evict()
+                    await self._read_notes(view.event.organizer, {event: index})
+                await self._apply_facts(partition_of(event), {event: index})
+        except Exception:
+            self._events.pop(event, None)  # the next request tries again
+            raise
+        self._evict()
+        index.is_loaded = True
 
-    async def _catch_up(self, event: str, index: _EventIndex) -> None:
-        """Apply the note changes and facts since the last search."""
-        await self._read_notes(event, index)
-        await self._apply_facts(event, index)  # second, because erasures also remove notes
+    def _evict(self) -> None:
+        """Drop the least recently used indexes beyond the limit, except the last one and those that load."""
+        excess_rows = sum(index.rows for index in self._events.values()) - limits.SEARCH_CACHED_ROWS_MAX
+        for event in list(self._events)[:-1]:
+            if excess_rows <= 0:
+                return
+            if self._events[event].is_loaded:
+                excess_rows -= self._events.pop(event).rows
 
-    async def _read_notes(self, event: str, index: _EventIndex) -> None:
-        """Read the notes that changed since the last search."""
-        if self._notes is None or index.event is None:
-            return
-        async for page in self._notes.changes_since(index.event.organizer, event, index.last_note_change_ms):
+    async def _last_seq(self, partition: int) -> int:
+        head = await self._queries.head(partition)
+        return 0 if head is None else head.next_seq - 1
+
+    async def _catch_up(self, events: Iterable[str]) -> None:
+        """Apply new note changes and facts to those events that are loaded, reading each change once."""
+        async with self._update_lock:
+            by_organizer = defaultdict[str, dict[str, _EventIndex]](dict)
+            by_partition = defaultdict[int, dict[str, _EventIndex]](dict)
+            for event in events:
+                if (index := self._events.get(event)) and index.is_loaded:
+                    by_partition[partition_of(event)][event] = index
+                    if index.event:
+                        by_organizer[index.event.organizer][event] = index
+            for organizer, indexes in by_organizer.items():
+                await self._read_notes(organizer, indexes)
+            for partition, indexes in by_partition.items():  # second, because erasures also remove notes
+                last_seq = await self._last_seq(partition)
+                for event, index in list(indexes.items()):
+                    if last_seq - index.last_fact_seq > limits.SEARCH_REPLAYED_FACTS_MAX + index.rows:
+                        del indexes[event]
+                        self._events.pop(event, None)
+                if any(index.last_fact_seq < last_seq for index in indexes.values()):
+                    await self._apply_facts(partition, indexes)
+                    self._evict()
+
+    async def _read_notes(self, organizer: str, indexes: Mapping[str, _EventIndex]) -> None:
+        only_event = next(iter(indexes)) if len(indexes) == 1 else ""
+        last_ms = min(index.last_note_change_ms for index in indexes.values())
+        async for page in self._notes.changes_since(organizer, only_event, last_ms):
             for change in page:
+                last_ms = max(last_ms, change.at_ms)
+                if (index := indexes.get(change.event)) is None:
+                    continue
                 indexed = index.notes.get(change.registration)
                 if indexed is None or indexed.version < change.number:
                     note = change.note
                     text = "\n".join(_spellings((note.text, *note.tags)))
                     tags = {fold_name(tag): tag for tag in note.tags}
                     index.notes[change.registration] = _IndexedNote(change.number, text, tags)
-                index.last_note_change_ms = max(index.last_note_change_ms, change.at_ms)
+        for index in indexes.values():
+            index.last_note_change_ms = last_ms
 
-    async def _apply_facts(self, event: str, index: _EventIndex) -> None:
-        read = partial(self._queries.facts, partition_of(event))
-        async for facts in read_pages(read, index.last_fact_seq, lambda fact: fact.seq, _FACTS_PER_PAGE):
-            for numbered in facts:
-                self._apply_event_change(event, index, numbered)
-            changed = {
-                numbered.fact.registration.id: numbered.fact.registration
-                for numbered in facts
-                if numbered.fact.event == event and numbered.fact.registration is not None
-            }
-            await self._index_registrations(index, changed.values())
-            for numbered in facts:
-                self._apply_erasure(event, index, numbered)
-            index.last_fact_seq = facts[-1].seq
+    async def _apply_facts(self, partition: int, indexes: Mapping[str, _EventIndex]) -> None:
+        read = partial(self._queries.facts, partition)
+        after_seq = min(index.last_fact_seq for index in indexes.values())
+        async for page in read_pages(read, after_seq, lambda fact: fact.seq, _FACTS_PER_PAGE):
+            by_event = defaultdict[str, list[NumberedFact]](list)
+            for numbered in page:
+                by_event[numbered.fact.event].append(numbered)
+            for event, index in indexes.items():
+                if facts := [numbered for numbered in by_event[event] if numbered.seq > index.last_fact_seq]:
+                    await self._apply_own_facts(index, facts)
+                index.last_fact_seq = max(index.last_fact_seq, page[-1].seq)
+
+    async def _apply_own_facts(self, index: _EventIndex, facts: Sequence[NumberedFact]) -> None:
+        changed = {}
+        for fact in (numbered.fact for numbered in facts):
+            if fact.event_after:
+                self._apply_event_change(index, fact.event_after)
+            if fact.registration and fact.kind is not FactKind.REGISTRATION_REFUSED:
+                changed[fact.registration.id] = fact.registration
+        await self._index_registrations(index, changed.values())
+        for numbered in facts:
+            self._apply_erasure(index, numbered)
 
     @staticmethod
-    def _apply_event_change(event: str, index: _EventIndex, numbered: NumberedFact) -> None:
-        """Keep the event current. Its cancellation changes what each registration owes."""
-        fact = numbered.fact
-        if fact.event != event or fact.event_after is None:
+    def _apply_event_change(index: _EventIndex, event: Event) -> None:
+        if index.event is not None and index.event.version >= event.version:
             return
-        if index.event is not None and index.event.version >= fact.event_after.version:
-            return
-        index.event = fact.event_after
-        for entry in index.entries.values() if fact.kind is FactKind.EVENT_CANCELLED else ():
-            if PaymentState.DUE in entry.payment_states:
-                # Subtract the old amounts, then count the registration again.
-                index.totals.add(entry.registration, entry.statement, sign=-1)
-                index.add_to_totals(entry)
+        for entry in _labelled(index.entries.values(), rows_outdated_by(index.event or event, event)):
+            entry.labels = int(order_row(event, entry.registration).labels)
+        index.event = event
 
-    def _apply_erasure(self, event: str, index: _EventIndex, numbered: NumberedFact) -> None:
+    def _apply_erasure(self, index: _EventIndex, numbered: NumberedFact) -> None:
         """If the fact is an erasure, clear the searchable data and the note of every registration that names
         the person. The other people in such a registration become searchable again at its next change."""
         erased_person, changed = numbered.fact.person, numbered.fact.registration
         if numbered.fact.reason == ERASURE and changed is not None:
             self._clear_note(index, changed.id)
         # The erasure itself is a fact that names a person but no registration.
-        if numbered.fact.event != event or erased_person is None or numbered.fact.registration is not None:
+        if erased_person is None or numbered.fact.registration is not None:
             return
         for entry in index.entries.values():
             registration = entry.registration
+            if registration.decided_ms > numbered.log_time_ms:  # a later registration is not erased
+                continue
             if erased_person == registration.person or any(
                 ticket.person == erased_person for ticket in registration.seats
             ):
@@ -360,13 +327,10 @@ class PeopleIndex:
         for registration, personal_data in zip(batch, decrypted, strict=True):
             previous = index.entries.get(registration.id)
             if previous is None or previous.registration.version <= registration.version:
-                if previous is not None:
-                    index.totals.add(previous.registration, previous.statement, sign=-1)
-                    if previous.report_answers is not None:
-                        index.report.add(previous.registration, previous.report_answers, times=-1)
+                if previous is not None and previous.report_answers is not None:
+                    index.report.add(previous.registration, previous.report_answers, times=-1)
                 if registration.status is RegistrationStatus.DELETED:
                     index.entries.pop(registration.id, None)
-                    index.movements = None
                     continue
                 report_answers = (
                     None
@@ -392,7 +356,8 @@ class PeopleIndex:
                 )
                 if personal_data.person is not None and registration.has_price():
                     entry.mailbox = mailbox_of(personal_data.person.email)
-                index.add_to_totals(entry)
+                if index.event is not None:
+                    entry.labels = int(order_row(index.event, registration).labels)
 
     async def _left_the_waitlist(self, registration: Registration) -> bool:
         """Return whether the registration was cancelled before it got a seat."""
@@ -411,6 +376,65 @@ class PeopleIndex:
         ]
         last_active_version = min(cancelled_versions, default=registration.version) - 1
         return status_by_version.get(last_active_version) in ACTIVE - SEATED
+
+
+def _find(index: _EventIndex, query: PeopleQuery) -> PeopleFound:
+    entries, notes = list(reversed(index.entries.values())), index.notes  # newest first
+    if query.twice:
+        entries = _duplicate_entries(entries)
+    if query.suspicious:
+        # The value is "true" for all groups of suspicious unpaid orders, or the id of one group.
+        groups = [group for group in index.suspicious() if query.suspicious in ("true", group.id)]
+        suspicious = {key for group in groups for key in group.registrations}
+        entries = [entry for entry in entries if entry.registration.id in suspicious]
+    if query.pending:
+        entries = _labelled(entries, labels_of([query.pending]))
+    if query.registrations is not None:
+        entries = [entry for entry in entries if entry.registration.id in query.registrations]
+    if query.slot and index.event:
+        entries = _entries_in_slot(entries, index.event, query.slot)
+    if query.tags:
+        tags = set(map(fold_name, query.tags))
+        tagged = {key for key, note in notes.items() if not tags.isdisjoint(note.tags)}
+        entries = [entry for entry in entries if entry.registration.id in tagged]
+    seat_matches = _ids_matching_seat(entries, query.text)
+    for word, phonetic in search_words(query.text):
+        note_matches = {key for key, note in notes.items() if word in note.text or phonetic in note.text}
+        # The newline anchors the word at the start of a code. NUL matches no code.
+        code_prefix = f"\n{word}" if len(word) >= _CODE_PREFIX_MIN_CHARS else "\0"
+        entries = [
+            entry
+            for entry in entries
+            if word in entry.text
+            or phonetic in entry.text
+            or code_prefix in entry.codes
+            or (seat_matches and entry.registration.id in seat_matches)
+            or (note_matches and entry.registration.id in note_matches)
+        ]
+    if query.answer is not None:
+        question = query.answer[0]
+        answer = fold_name(query.answer[1].strip())
+        entries = [entry for entry in entries if _has_value(entry.answers, question, answer)]
+    if query.metadata is not None:
+        key = query.metadata[0]
+        text = fold_name(query.metadata[1].strip())
+        entries = [entry for entry in entries if _has_value(entry.metadata, key, text)]
+    row_filter = query.wanted
+    if row_filter.payments is not None:
+        entries = _labelled(entries, labels_of(row_filter.payments))
+        row_filter = replace(row_filter, payments=None)
+    if row_filter != Filter(row_filter.event):  # it has conditions besides the event
+        entries = [entry for entry in entries if row_filter.matches(entry.registration)]
+    if index.event is not None and index.event.spec.draw is not None:  # a lottery reorders registrations
+        sort_attribute = "registration.undrawn_arrival" if query.undrawn_order else "registration.arrival"
+        entries.sort(key=attrgetter(sort_attribute), reverse=True)
+    page = entries[query.offset :][: query.limit]
+    return PeopleFound(tuple(entry.registration.id for entry in page), len(entries), index.is_loaded)
+
+
+def _labelled(entries: Iterable[_IndexEntry], labels: Label) -> list[_IndexEntry]:
+    bits = int(labels)
+    return [entry for entry in entries if entry.labels & bits]
 
 
 def _entries_in_slot(entries: list[_IndexEntry], event: Event, key: str) -> list[_IndexEntry]:

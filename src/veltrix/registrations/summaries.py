@@ -1,6 +1,6 @@
 """An event's dashboard totals, for its organizer: GET /v1/events/{event}/summary.
 
-The numbers come from the in-memory search index, which keeps running totals.
+The numbers come from the totals of the order rows.
 """
 
 from __future__ import annotations
@@ -14,15 +14,16 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
 from veltrix.domain.events.counters import Counters
 from veltrix.ports.access import Scope
-from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.records.invitations import InvitationStore
-from veltrix.registrations.event_totals import HOUR_MS
+from veltrix.registrations.order_rows.figures import HOUR_MS
+from veltrix.registrations.order_rows.reader import OrderRows
+from veltrix.registrations.people import People
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.operations import ORGANIZER, Operation
 
-# The search index's names for the four numbers of `TicketTotals`, in field order.
+# The counters for the four numbers of `TicketTotals`, in field order.
 _TICKET_COUNTERS: Final = ("taken", "waiting", "checked_in", "with_ticket")
 
 
@@ -83,9 +84,9 @@ class DrawTotals(msgspec.Struct):
 
 
 class EventSummary(msgspec.Struct):
-    """The totals of an event. `complete` is false while registrations are still being counted. `tags` has the
-    most frequent tags with the number of registrations. `returned_mails`: the number of registrations with a
-    recipient whose mail bounced."""
+    """The totals of an event. `complete` is false while tags and suspicious orders are still being counted.
+    `tags` has the most frequent tags with the number of registrations. `returned_mails`: the number of
+    registrations with a recipient whose mail bounced."""
 
     event: str
     complete: bool
@@ -107,7 +108,8 @@ class EventSummary(msgspec.Struct):
 class SummaryOperations:
     def __init__(
         self,
-        people: PeopleSearch,
+        orders: OrderRows,
+        people: People,
         invitations: InvitationStore,
         clock: Clock,
         queries: Queries,
@@ -116,6 +118,7 @@ class SummaryOperations:
         self._queries = queries
         self._invitations = invitations
         self._people = people
+        self._orders = orders
 
     @Operation(
         "GET",
@@ -129,9 +132,10 @@ class SummaryOperations:
         problems=("unknown_event",),
     )
     async def summary(self, cached_event: CachedEvent) -> EventSummary:
-        totals = await self._people.totals(cached_event.event.id)
-        counts = totals.counted
-        ticket_types = cached_event.event.spec.categories
+        event = cached_event.event
+        orders = await self._orders.of_event(event.id)
+        counts, totals = orders.totals, await self._people.tags_and_suspicious(event, orders)
+        ticket_types = event.spec.categories
         tickets = [
             TicketTotals(
                 ticket_type.key, *(counts[name].get(ticket_type.key, 0) for name in _TICKET_COUNTERS)
@@ -160,23 +164,23 @@ class SummaryOperations:
                 ticket_types[0].currency, paid, due, refund, counts["payments"], counts["received"], *others
             )
         hours = [
-            HourTotal(format_timestamp(hour * HOUR_MS), count, totals.tickets.get(hour, 0))
-            for hour, count in totals.hours.items()
+            HourTotal(format_timestamp(int(hour) * HOUR_MS), count, counts["ticket_hours"].get(hour, 0))
+            for hour, count in counts["hours"].items()
         ]
         groups = [
             SuspiciousOrders(group.id, group.reason, len(group.registrations), group.seats)
             for group in totals.suspicious
         ]
-        view = await self._queries.event(cached_event.event.id)
+        bounced = await self._people.bounces.bounced_registrations(event.id)
+        view = await self._queries.event(event.id)
         counters = Counters({}) if view is None else view.counters
         summary = EventSummary(
-            cached_event.event.id, totals.complete, counts["registrations"], tickets, payments, hours,
-            totals.tags, totals.mail_returned, totals.twice,
+            event.id, totals.complete, counts["registrations"], tickets, payments, hours,
+            totals.tags, len(bounced), await orders.duplicates(),
             sum(group.orders for group in groups), sum(group.seats for group in groups),
             groups[: limits.SUSPICIOUS_GROUPS_SHOWN],
             counters.turned_away(self._clock.now_ms()),
         )  # fmt: skip
-        event = cached_event.event
         summary.has_invitations = await self._invitations.last_number(event.organizer, event.id) > 0
         if event.spec.draw is not None:
             summary.draw = DrawTotals(counters.has_entries, counts["entered"])

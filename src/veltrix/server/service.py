@@ -118,6 +118,7 @@ class RegistrationService:
             "due-times": base.stores.due_times.run(),
             "jobs": self.jobs.run(),
             "journal": base.journal.run(self.jobs.create_throttle),
+            "erased-people": base.people.forget_erased(),
             "order-rows": base.orders.writer.run(self.jobs.create_throttle),
             **{f"reaction-{each.name}": each.run(self.jobs.create_throttle) for each in self.reactions},
             "backlogs": self._backlogs.work.run(),

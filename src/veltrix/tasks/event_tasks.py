@@ -1,7 +1,7 @@
 """Finds the organizer's to-do items (tasks) that need separate queries for each event.
 
 A task such as "3 applications to answer" has cases, here the ids of three registrations. Most cases come from
-the event's search index, which lists the newest first.
+the event's order rows, which list the newest first.
 
 `compute` finds the tasks that change only when the event publishes a fact (the record of a committed change),
 so `TaskList` caches them until the next fact. `poll` finds the tasks that can change at any time.
@@ -9,6 +9,7 @@ so `TaskList` caches them until the next fact. `poll` finds the tasks that can c
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 
@@ -17,7 +18,7 @@ from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.transfer_calendar import grace_end_ms
-from veltrix.domain.orders.registration import SEATED, PaymentState, RegistrationStatus
+from veltrix.domain.orders.registration import SEATED
 from veltrix.domain.statement import statement_of
 from veltrix.invitations.answers import answer_of
 from veltrix.invitations.delivery import deliveries_of
@@ -27,15 +28,14 @@ from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.ports.event_query import UPCOMING
 from veltrix.ports.notification.notices import Deliveries
-from veltrix.ports.people_search import Pending, PeopleQuery, PeopleSearch
-from veltrix.ports.queries import Filter
+from veltrix.ports.order_rows import Label
 from veltrix.ports.registration import Ports
 from veltrix.records.invitations import InvitationStore
 from veltrix.records.statement_times import StatementTimeStore
 from veltrix.records.store import RecordStore
-from veltrix.registrations.bounced_mail import BounceAwarePeopleSearch
-from veltrix.registrations.event_totals import HOUR_MS
-from veltrix.tasks.indexes import SearchIndexes
+from veltrix.registrations.order_rows.figures import HOUR_MS
+from veltrix.registrations.order_rows.reader import EventOrders, OrderRows
+from veltrix.registrations.people import People
 from veltrix.tasks.kinds import Task, TaskKind
 from veltrix.tasks.organization_tasks import costs_money
 
@@ -43,8 +43,8 @@ from veltrix.tasks.organization_tasks import costs_money
 @dataclass(frozen=True)
 class EventTaskFinder:
     ports: Ports
-    indexes: SearchIndexes
-    bounces: BounceAwarePeopleSearch
+    orders: OrderRows
+    people: People
     payments: RecordStore[PaymentRecord]
     restores: RestoreOperations
     statement_times: StatementTimeStore
@@ -53,63 +53,45 @@ class EventTaskFinder:
     accounts: AccountStore
 
     async def compute(self, event: Event) -> tuple[list[Task], int, int, list[int]] | None:
-        """Compute the event's cacheable tasks and totals, or return None while the search index is loading.
+        """Compute the event's cacheable tasks and totals, or return None if that would take long.
 
         Return (tasks, real money paid, number of test mode tickets, `expiries_ms` for `poll`).
         """
-        async with self.indexes.open(event.id) as index:
-            totals = await index.totals(event.id)
-            if not totals.complete:
+        try:
+            async with asyncio.timeout(limits.TASK_ROWS_WAIT_S):
+                orders = await self.orders.of_event(event.id)
+        except TimeoutError:
+            return None
+
+        async def task_for(kind: TaskKind, label: Label, deadline_ms: int = 0) -> Task:
+            return Task.from_cases(kind, event.id, await orders.ids(label), deadline_ms)
+
+        tasks = [await self._refunds(event, orders)]
+        money, starts_ms = orders.totals["money"], event.spec.starts_ms()
+        if not event.spec.archived:
+            tasks.append(await task_for(TaskKind.REFUNDS_ELSEWHERE, Label.REFUND_ELSEWHERE))
+            tasks.append(await task_for(TaskKind.CANCELLED_DAY_TICKETS, Label.CANCELLED_DAY))
+        if event.status in UPCOMING and event.spec.slot_rows:
+            tasks.append(await task_for(TaskKind.MISSING_SLOTS, Label.SLOT, starts_ms))
+        expiries_ms = []
+        if event.status in UPCOMING:
+            unpaid = await self.people.suspicious(event, orders)
+            if not unpaid.complete:
                 return None
-            tasks = [await self._refunds(event, index)]
-            money = totals.counted["money"]
-            # Refunds for tickets that were paid outside Veltrix.
-            external_refunds = await index.find(
-                PeopleQuery(Filter(event.id), pending=Pending.REFUND_ELSEWHERE)
-            )
-            if not event.spec.archived:
-                tasks.append(
-                    Task.from_cases(TaskKind.REFUNDS_ELSEWHERE, event.id, external_refunds.registrations)
-                )
-            if event.status in UPCOMING and event.spec.slot_rows:
-                # Orders with a ticket that needs a time slot and has none.
-                order_ids = (
-                    await index.find(PeopleQuery(Filter(event.id), pending=Pending.SLOT))
-                ).registrations
-                tasks.append(
-                    Task.from_cases(TaskKind.MISSING_SLOTS, event.id, order_ids, event.spec.starts_ms())
-                )
-            if not event.spec.archived and any(day.cancelled for day in event.spec.days):
-                unusable = await index.find(PeopleQuery(Filter(event.id), pending=Pending.CANCELLED_DAY))
-                tasks.append(
-                    Task.from_cases(TaskKind.CANCELLED_DAY_TICKETS, event.id, unusable.registrations)
-                )
-            expiries_ms = []
-            if event.status in UPCOMING:
-                # Of the hours in which bank transfers are due, keep those that no grace period follows.
-                hours_ms = sorted(int(hour) * HOUR_MS for hour in totals.counted["transfer_hours"])
-                expiries_ms = [
-                    hour_ms for hour_ms in hours_ms if grace_end_ms(event.spec, hour_ms) <= hour_ms
-                ]
-                applied = await index.find(
-                    PeopleQuery(Filter(event.id, frozenset({RegistrationStatus.APPLIED})))
-                )
-                underpaid = await index.find(PeopleQuery(Filter(event.id), pending=Pending.SHORTFALL))
-                tasks += [
-                    Task.from_cases(
-                        TaskKind.APPLICATIONS, event.id, applied.registrations, event.spec.starts_ms()
-                    ),
-                    await self._overdue_transfers(event, index),
-                    Task.from_cases(
-                        TaskKind.SHORTFALLS, event.id, underpaid.registrations, event.spec.starts_ms()
-                    ),
-                    Task(TaskKind.SUSPICIOUS, event.id, sum(group.seats for group in totals.suspicious)),
-                ]
+            # Of the hours in which bank transfers are due, keep those that no grace period follows.
+            hours_ms = sorted(int(hour) * HOUR_MS for hour in orders.totals["transfer_hours"])
+            expiries_ms = [hour_ms for hour_ms in hours_ms if grace_end_ms(event.spec, hour_ms) <= hour_ms]
+            tasks += [
+                await task_for(TaskKind.APPLICATIONS, Label.APPLIED, starts_ms),
+                await self._overdue_transfers(event, orders),
+                await task_for(TaskKind.SHORTFALLS, Label.SHORTFALL, starts_ms),
+                Task(TaskKind.SUSPICIOUS, event.id, sum(group.seats for group in unpaid.suspicious)),
+            ]
         if event.status in UPCOMING and event.spec.form.file_keys:
             tasks.append(await self._missing_files(event))
         if event.status is EventStatus.CANCELLED and not event.spec.archived:
             tasks.append(Task(TaskKind.MONEY_KEPT, event.id, money.get("payers", 0)))  # orders to refund
-        test_mode = totals.counted["practice"]
+        test_mode = orders.totals["practice"]
         paid_minor = money.get("paid", 0) - test_mode.get("paid", 0)
         return [task for task in tasks if task.count], paid_minor, test_mode.get("tickets", 0), expiries_ms
 
@@ -118,24 +100,23 @@ class EventTaskFinder:
         orders = {order: None async for order, file in active_files(self.ports, event, SEATED) if file.is_due}
         return Task.from_cases(TaskKind.MISSING_FILES, event.id, [*reversed(orders)], event.spec.starts_ms())
 
-    async def _overdue_transfers(self, event: Event, index: PeopleSearch) -> Task:
+    async def _overdue_transfers(self, event: Event, orders: EventOrders) -> Task:
         """Return the task for overdue bank transfers, with the oldest order's deadline."""
-        order_ids = (await index.find(PeopleQuery(Filter(event.id), pending=Pending.TRANSFER))).registrations
+        order_ids = await orders.ids(Label.TRANSFER)
         oldest = await self.ports.queries.registration(order_ids[-1]) if order_ids else None
         return Task.from_cases(
             TaskKind.TRANSFERS_OVERDUE, event.id, order_ids, (oldest.hold_deadline_ms or 0) if oldest else 0
         )
 
-    async def _refunds(self, event: Event, index: PeopleSearch) -> Task:
+    async def _refunds(self, event: Event, orders: EventOrders) -> Task:
         """Return the task for refunds that the organizer owes.
 
         Refunds that the payment provider handles automatically are excluded, but only the newest
         `TASK_CASES_MAX` orders are checked for that.
         """
-        owed = await index.find(PeopleQuery(Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))))
         order_ids = [
             order_id
-            for position, order_id in enumerate(owed.registrations)
+            for position, order_id in enumerate(await orders.ids(Label.REFUND_OWED))
             if position >= limits.TASK_CASES_MAX or await self._needs_organizer(event, order_id)
         ]
         return Task.from_cases(TaskKind.REFUNDS, event.id, order_ids)
@@ -156,7 +137,7 @@ class EventTaskFinder:
         """
         spec = event.spec
         if spec.ends_ms() > self.ports.clock.now_ms():
-            bounced = sorted(await self.bounces.bounced_registrations(event.id))
+            bounced = sorted(await self.people.bounces.bounced_registrations(event.id))
             yield Task.from_cases(TaskKind.RETURNED_MAILS, event.id, bounced, spec.starts_ms())
             if expiries_ms and await self._needs_statement(event, expiries_ms):
                 yield Task(TaskKind.TRANSFERS_DUE, event.id)
@@ -206,8 +187,7 @@ class EventTaskFinder:
             ]
         if not failed:
             return []
-        async with self.indexes.open(event.id) as index:
-            guests = await index.guest_list(event.id)
+        guests = await self.people.guest_list(event.id)
         return [
             str(invitation.number)
             for invitation in failed

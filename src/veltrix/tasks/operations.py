@@ -8,6 +8,7 @@ continues.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import zip_longest
 from typing import Final
 
 import msgspec
@@ -25,12 +26,10 @@ from veltrix.invitations.lists import matches_words
 from veltrix.invitations.schemas import InvitationAnswer
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.paging import all_events
-from veltrix.ports.people_search import PeopleQuery, PeopleSearch
-from veltrix.ports.queries import Filter
+from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import Ports
 from veltrix.records.invitations import InvitationStore
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.tasks.indexes import SearchIndexes
 from veltrix.tasks.task_list import TaskList
 from veltrix.tasks.wording import event_label, public_task
 from veltrix.web.cursors import encode_cursor, parse_cursor
@@ -93,7 +92,7 @@ class TaskOperations:
     ports: Ports
     settings: LiveSettings
     tasks: TaskList
-    indexes: SearchIndexes
+    people: PeopleSearch
     invitations: InvitationStore
 
     @Operation(
@@ -150,7 +149,6 @@ class TaskOperations:
         if len(text) > limits.SEARCH_TEXT_MAX_CHARS:
             raise invalid_query("q", "too_long", most=limits.SEARCH_TEXT_MAX_CHARS)
         cursor = parse_cursor(query, "search", key.organizer, str)
-        deadline_s = monotonic_s() + limits.SEARCH_ALL_S
         if not search_words(text):
             return result
         events_by_sort_key = {
@@ -158,20 +156,22 @@ class TaskOperations:
             async for view in all_events(self.ports.queries, key.organizer)
             if key.can_access_event(view.event.id)
         }
-        for sort_key, event in sorted(events_by_sort_key.items(), reverse=True):
-            if cursor and sort_key > cursor:  # an earlier request has searched this event
-                continue
-            async with self.indexes.open(event.id) as index:
-                matches = await index.find(
-                    PeopleQuery(Filter(event.id), text, limit=limits.SEARCH_ALL_ORDERS)
-                )
-                invited = await self._matching_invitations(event, index, text) if matches.complete else []
+        # An earlier request has searched the events before the cursor.
+        sort_keys = sorted(
+            (each for each in events_by_sort_key if not cursor or each <= cursor), reverse=True
+        )
+        found = await self.people.search([events_by_sort_key[each].id for each in sort_keys], text)
+        inviting_events = await self.invitations.inviting_events(key.organizer)
+        deadline_s = monotonic_s() + limits.SEARCH_ALL_S
+        for sort_key, matches in zip_longest(sort_keys, found):
+            event = events_by_sort_key[sort_key]
             is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= limits.SEARCH_ALL_EVENTS
-            # Leave this event to the next request if its index is still loading, or a limit is reached.
+            # Leave this event to the next request if it was not searched, or a limit is reached.
             # The limits do not apply to the cursor's own event, so that the search always advances.
-            if not matches.complete or (is_limit_reached and sort_key != cursor):
+            if matches is None or (is_limit_reached and sort_key != cursor):
                 result.next_cursor = encode_cursor("search", key.organizer, sort_key)
                 break
+            invited = await self._matching_invitations(event, text) if event.id in inviting_events else []
             if (orders := await self._orders(matches.registrations)) or invited:
                 label = event_label(event, self._formatter(request))
                 result.events.append(FoundInEvent(event.id, label, matches.total, orders, invited))
@@ -189,9 +189,7 @@ class TaskOperations:
             if data.person is not None
         ]
 
-    async def _matching_invitations(
-        self, event: Event, index: PeopleSearch, text: str
-    ) -> list[FoundInvitation]:
+    async def _matching_invitations(self, event: Event, text: str) -> list[FoundInvitation]:
         """Return the invitations that match the search text and have not been accepted."""
         guests = None
         matches = []
@@ -199,7 +197,7 @@ class TaskOperations:
             for invitation in reversed(block.invitations):
                 if not matches_words(invitation, text):
                     continue
-                guests = guests or await index.guest_list(event.id)
+                guests = guests or await self.people.guest_list(event.id)
                 if (answer := answer_of(invitation, guests)) is not InvitationAnswer.YES:
                     matches.append(FoundInvitation(invitation.name, invitation.email, answer))
                     if len(matches) == limits.SEARCH_ALL_ORDERS:

@@ -386,7 +386,12 @@ async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
             throttle=None,
         )
         reader = BooksReader(
-            foundation.ports, foundation.signer, foundation.journal, foundation.billing.reconciler, statements
+            foundation.ports,
+            foundation.signer,
+            foundation.journal,
+            foundation.orders,
+            foundation.billing.reconciler,
+            statements,
         )
         paused_read = asyncio.create_task(reader.read("acme", FEBRUARY, pause))
         await reading.wait()

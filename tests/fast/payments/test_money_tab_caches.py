@@ -3,6 +3,7 @@
 This is checked after each step of a "story", a seeded random sequence of orders, payments and refunds.
 """
 
+import sys
 from contextlib import asynccontextmanager
 from unittest.mock import patch
 
@@ -15,17 +16,21 @@ from tests.support.money_stories.story import BOOKS_SEEDS, DAYS_EVERY, PARTIAL_R
 from tests.support.simulator.mutants.planting import Patch
 from veltrix.payments.bank.refund_list import BankRefundList
 from veltrix.payments.lists import PaymentListOperations
-from veltrix.registrations.people_index import PeopleIndex
+from veltrix.registrations.order_rows.reader import OrderRows
 
 # The seed selects a story's theme: two stories about disputes and payouts, three general ones, one about
 # partial refunds, and one about cancelled days.
 SEEDS = (*BOOKS_SEEDS[:2], 1, 2, 6, PARTIAL_REFUNDS_EVERY, DAYS_EVERY)
 STALE_CACHES = {
-    # The cached payments are never invalidated.
-    "payments": Patch("veltrix.registrations.people_index", "self.movements = None", "pass"),
+    # An order's row is never replaced.
+    "payments": Patch(
+        "veltrix.adapters.memory.order_rows",
+        "rows[row.registration] = row\n",
+        "rows.setdefault(row.registration, row)\n",
+    ),
     # The journal cache advances its position but loses its rows.
     "journal": Patch("veltrix.payments.lists", "[event.id] = position, rows", "[event.id] = position, []"),
-    # The refund list ignores the registrations that the search index found.
+    # The refund list ignores the registrations that the order rows name.
     "refunds": Patch("veltrix.payments.bank.refund_list", "in result.registrations", "in ()"),
 }
 """Source patches (module, old text, new text) that each break one cache."""
@@ -34,23 +39,16 @@ STALE_CACHES = {
 @asynccontextmanager
 async def without_caches():
     """Read directly from the ledger and the journal, leaving the caches untouched."""
-    new_indexes = {}
-    updated_index = PeopleIndex._updated_index
-
-    def from_new_index(index, event):
-        return updated_index(new_indexes.setdefault(index, PeopleIndex(index._queries, index._vault)), event)
 
     def from_ledger(refunds, *query):
         return refunds._queries.registrations(*query)
 
     with (
-        patch.object(PeopleIndex, "_updated_index", from_new_index),
+        patch.object(OrderRows, "of_event", lambda orders, event: orders._scan(event, sys.maxsize)),
         patch.object(PaymentListOperations, "_journal_cache", property(lambda _: {}), create=True),
         patch.object(BankRefundList, "_registrations", from_ledger),
     ):
         yield
-    for index in new_indexes.values():
-        await index.close()
 
 
 async def read_money_tab(player: Player, event: str) -> dict:

@@ -1,14 +1,17 @@
 """API tests for searching and filtering an event's registrations.
 
-Personal data is stored encrypted, so searches use `PeopleIndex`, an in-memory index that also keeps the
-totals of the event's summary. The API calls tickets `seats` and ticket types `categories`.
+Personal data is stored encrypted, so searches use `PeopleIndex`, an in-memory index.
+The API calls tickets `seats` and ticket types `categories`.
 """
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
+from tests.support.order_rows import platform_row_differences
 from tests.support.platform import order_body, running_platform
+from veltrix.domain import limits
 from veltrix.ports.notification.notices import Notice, NoticeStatus, PlannedNotices, Result
 from veltrix.registrations.people_index import PeopleIndex
 from veltrix.registrations.selections import select_registration_ids
@@ -112,7 +115,7 @@ async def test_overlong_search_text_returns_400(text):
         assert (response.status_code, response.json()["errors"][0]["field"]) == (400, "query:q")
 
 
-async def test_incremental_totals_match_a_rebuilt_index():
+async def test_incremental_totals_match_rebuilt_rows():
     """Of five €10 orders for three seats, one is paid, one is overpaid by €5 and one is cancelled.
 
     The cancellation promotes the fourth order from the waitlist, and that order owes €10.
@@ -157,12 +160,12 @@ async def test_incremental_totals_match_a_rebuilt_index():
             "fee_minor": 0,
         }
         assert sum(item["registrations"] for item in totals["hours"]) == 5
-        rebuilt_index = PeopleIndex(platform.ledger, platform.vault)
-        rebuilt_totals = await rebuilt_index.totals(event)
-        assert rebuilt_totals.counted["registrations"] == totals["registrations"]
+        assert await platform_row_differences(platform) == []
+        stored = await platform.service.foundation.orders.of_event(event)
+        assert stored.totals["registrations"] == totals["registrations"]
         expected_money = {"paid": 2500, "due": 1000, "refund": 500, "returnable": 2500, "payers": 2}
-        assert rebuilt_totals.counted["money"] == expected_money | {"priced": 3}
-        assert rebuilt_totals.counted["taken"] == {"std": 3}
+        assert stored.totals["money"] == expected_money | {"priced": 3}
+        assert stored.totals["taken"] == {"std": 3}
 
 
 async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata():
@@ -199,7 +202,7 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
         assert (await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
         path = f"/v1/events/{event}/registrations"
         stored_event = (await platform.service.foundation.event_cache.find(event)).event
-        index = PeopleIndex(platform.ledger, platform.vault)
+        index = PeopleIndex(platform.ledger, platform.vault, platform.service.foundation.stores.notes)
         for query, names in (
             ({"addon": "dinner"}, ["Ada", "Cy"]),
             ({"addon": "dinner", "category": "std", "answer": "days:sat"}, ["Ada"]),
@@ -304,10 +307,50 @@ async def test_bounce_filter_matches_active_registrations_with_failed_mail():
         assert summary["returned_mails"] == 1
 
 
-async def test_concurrent_searches_in_more_events_than_are_cached_all_succeed():
-    """An index that is evicted while it loads still answers the request that waits for it."""
+async def test_concurrent_searches_in_more_events_than_are_cached_all_succeed(monkeypatch):
+    """An index that is evicted at once still answers the request that waits for it."""
+    monkeypatch.setattr(limits, "SEARCH_CACHED_ROWS_MAX", 1)
     async with running_platform() as platform:
         events = [await platform.open_event() for _ in range(3)]
-        index = PeopleIndex(platform.ledger, platform.vault, events_max=1)
+        index = PeopleIndex(platform.ledger, platform.vault, platform.service.foundation.stores.notes)
         guest_lists = await asyncio.gather(*map(index.guest_list, events))
         assert [guests.complete for guests in guest_lists] == [True] * 3
+
+
+async def test_the_cache_is_bounded_by_rows(monkeypatch):
+    monkeypatch.setattr(limits, "SEARCH_CACHED_ROWS_MAX", 2 * (limits.SEARCH_EVENT_ROWS + 1))
+    async with running_platform() as platform:
+        events = [await platform.open_event() for _ in range(3)]
+        for event in events:
+            await platform.register(event)
+            assert await search_names(platform, event, "ada") == ["Ada"]
+        assert list(platform.service.foundation.people._index._events) == events[1:]
+
+
+async def test_an_erasure_clears_the_cache_without_another_search():
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.register(event)
+        await search_names(platform, event, "ada")
+        cache = platform.service.foundation.people._index._events
+        assert "ada@example.org" in repr(cache)
+        await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
+        await asyncio.sleep(1)
+        assert "ada@example.org" not in repr(cache)
+
+
+@pytest.mark.parametrize(("replayed_max", "loads"), [(100, 0), (-100, 2)])
+async def test_a_repeated_search_of_all_events_sees_changes_and_loads_only_outdated_events(
+    monkeypatch, replayed_max, loads
+):
+    monkeypatch.setattr(limits, "SEARCH_REPLAYED_FACTS_MAX", replayed_max)
+    async with running_platform() as platform:
+        events = [await platform.open_event() for _ in range(2)]
+        ada = (await platform.register(events[0])).json()["registration"]["id"]
+        assert (await platform.organizer.get("/v1/search?q=grace")).json()["events"] == []
+        await platform.organizer.patch(f"/v1/registrations/{ada}/note", json={"text": "Comes with Grace"})
+        await platform.register(events[1], order_body("Grace"))
+        platform.ledger.registrations = AsyncMock(wraps=platform.ledger.registrations)
+        matches = (await platform.organizer.get("/v1/search?q=grace")).json()["events"]
+        assert {match["event"] for match in matches} == set(events)
+        assert platform.ledger.registrations.call_count == loads

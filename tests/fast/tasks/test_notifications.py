@@ -26,7 +26,6 @@ from tests.support.tasks.organization import (
     webhook_tasks,
 )
 from veltrix.console.common.sessions import Profile
-from veltrix.domain import limits
 from veltrix.ports.members import Role
 
 DAY_MINUTES = 24 * 60
@@ -37,9 +36,7 @@ async def subjects(shop, role=Role.OWNER):
 
 
 @in_simulated_time
-async def test_first_application_is_mailed_immediately_and_later_ones_in_a_batch(monkeypatch):
-    """Lowering `SHARED_INDEX_MIN_ROWS` makes this small event use the registration index of large events."""
-    monkeypatch.setattr(limits, "SHARED_INDEX_MIN_ROWS", 10)
+async def test_first_application_is_mailed_immediately_and_later_ones_in_a_batch():
     async with running_organization(needs_approval=True) as shop:
         await register(shop, shop.event)
         await asyncio.sleep(25)

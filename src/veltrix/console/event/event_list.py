@@ -199,7 +199,7 @@ class EventListPages:
                 summaries_left -= 1
                 path = f"/v1/events/{event.id}/summary"
                 totals = None if now_s() > deadline_s else await visitor.api.read(EventSummary, path)
-                if not (totals and totals.complete):
+                if totals is None:
                     is_complete = False
                 elif totals.payments:
                     figure = fmt.money(totals.payments.paid_minor, totals.payments.currency)

@@ -14,8 +14,9 @@ from __future__ import annotations
 
 import asyncio
 import re
+from collections.abc import Coroutine
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
@@ -35,10 +36,11 @@ from veltrix.console.common.ticket_types import SteppedTicketType, is_over, seat
 from veltrix.console.event.checklist import checklist_of
 from veltrix.console.event.comparable_events import comparable_events
 from veltrix.console.event.draw import draw_card
-from veltrix.console.event.reports import short_answers
+from veltrix.console.event.reports import Answers, short_answers
 from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, curve_of
 from veltrix.console.event.tasks import event_task_lines
 from veltrix.console.people.invitations import read_invitations
+from veltrix.domain import limits
 from veltrix.domain.rescheduling import has_just_ended
 from veltrix.domain.rules_versions import Fix
 from veltrix.formatting.name_matching import fold_name
@@ -62,6 +64,8 @@ _NO_COMPARISON: Final = "none"
 _COMPARISON_COOKIE_S: Final = 365 * 86_400
 _HOURS_PER_DAY: Final = 24
 _LISTED_TITLES_MAX: Final = 4
+_Result = TypeVar("_Result")
+_ANSWERS_TIMEOUT_S: Final = 0.1
 _SUMMARY_TIMEOUT_S: Final = 0.7
 
 
@@ -86,7 +90,7 @@ class OverviewPages:
     def __init__(self, console: ConsolePages, event_cache: EventCache) -> None:
         self._event_cache = event_cache
         self.console = console
-        self._summary_tasks: set[asyncio.Task[EventSummary]] = set()
+        self._read_tasks: set[asyncio.Task[Any]] = set()
 
     @console_page("GET", "/events/{event}", "event", Scope.READ)
     async def overview(self, visitor: Visitor) -> HttpResponse:
@@ -172,7 +176,10 @@ class OverviewPages:
             return visitor.page(
                 "draft.html", problem, event=event, checklist=await checklist_of(visitor, event)
             )
-        (seats, occupancy), totals = await _seats(visitor, event), await self._totals(visitor, event)
+        (seats, occupancy), totals = (
+            await _seats(visitor, event),
+            await self._in_time(summary_of(visitor, event.id), _SUMMARY_TIMEOUT_S),
+        )
         domain_event = (await self._event_cache.latest(event.id)).event
         sales_curve = curve_of(event, totals.hours if totals else [])
         comparable = await comparable_events(visitor, event)
@@ -191,7 +198,7 @@ class OverviewPages:
             lately=sum(count for hour, count in sales_curve.hours.items() if hour > same_hour_yesterday),
             tasks=await event_task_lines(visitor, event) if totals else [],
             invited=await read_invitations(visitor, event) if totals and event.invited_only else None,
-            answers=await short_answers(visitor, event) if totals else None,
+            answers=await self._answers(visitor, event, totals) if totals else None,
             choices={choice.id: _label(visitor, event, choice) for choice in comparable},
             beside=compared and compared.id,
             chart=await _chart(visitor, event, sales_curve, compared),
@@ -204,23 +211,25 @@ class OverviewPages:
             )
         return response
 
-    async def _totals(self, visitor: Visitor, event: EventOut) -> EventSummary | None:
-        """Return the event's summary, or None if it is not ready in time, such as after a restart.
+    async def _answers(self, visitor: Visitor, event: EventOut, totals: EventSummary) -> Answers | None:
+        """Return the counts of answers, unless a large event's answers have yet to be decrypted."""
+        if sum(totals.registrations.values()) <= limits.SUMMARY_DECRYPTED_MAX:
+            return await short_answers(visitor, event)
+        return await self._in_time(short_answers(visitor, event), _ANSWERS_TIMEOUT_S)
 
-        The computation continues in the background, and the page reloads until it is complete.
-        """
+    async def _in_time(self, read: Coroutine[Any, Any, _Result], timeout_s: float) -> _Result | None:
+        """Return the result, or None if it is late. The read then continues in the background."""
 
-        def on_done(task: asyncio.Task[EventSummary]) -> None:
-            self._summary_tasks.discard(task)
+        def on_done(task: asyncio.Task[Any]) -> None:
+            self._read_tasks.discard(task)
             if not task.cancelled():
                 task.exception()  # a persistent error surfaces on the next request
 
-        summary_task = asyncio.create_task(summary_of(visitor, event.id))
-        self._summary_tasks.add(summary_task)
-        summary_task.add_done_callback(on_done)
-        done, _ = await asyncio.wait([summary_task], timeout=_SUMMARY_TIMEOUT_S)
-        totals = summary_task.result() if done else None
-        return totals if totals and totals.complete else None
+        read_task = asyncio.create_task(read)
+        self._read_tasks.add(read_task)
+        read_task.add_done_callback(on_done)
+        done, _ = await asyncio.wait([read_task], timeout=timeout_s)
+        return read_task.result() if done else None
 
 
 async def _seats(visitor: Visitor, event: EventOut) -> tuple[Seats, Occupancy]:
@@ -278,7 +287,7 @@ async def _chart(visitor: Visitor, event: EventOut, curve: Curve, compared: Even
     compared_curve = None
     if compared is not None and curve.hours:
         totals = await visitor.api.read(EventSummary, f"/v1/events/{compared.id}/summary")
-        compared_curve = curve_of(compared, totals.hours) if totals.complete else None
+        compared_curve = curve_of(compared, totals.hours)
     return chart_of(curve, compared_curve, event.time_zone, visitor.fmt)
 
 

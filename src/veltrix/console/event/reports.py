@@ -111,7 +111,8 @@ async def short_answers(visitor: Visitor, event: EventOut) -> Answers | None:
     """
     if not any(question.kind in _CHOICE_KINDS for question in event.form.questions):
         return None
-    for question in (await visitor.api.read(Report, f"/v1/events/{event.id}/report")).questions:
+    report = await visitor.api.read(Report, f"/v1/events/{event.id}/report")
+    for question in report.questions if report.complete else ():
         if question.kind in _CHOICE_KINDS and question.answered.places:
             answers = [answer for answer in question.answers if answer.places][:_OVERVIEW_ANSWERS_MAX]
             return Answers(question, [_line(event, question, answer, "") for answer in answers])

@@ -158,7 +158,7 @@ class SeriesTabs:
         occurrence_sums = (
             (await api.read(SeriesSums, f"{whole_series.api_path}/money")).items if computes_totals else None
         )
-        pass_sums = pass_summary.payments if pass_summary and pass_summary.complete else None
+        pass_sums = pass_summary.payments if pass_summary else None
         return visitor.page(
             "series_money.html",
             sums=_with_passes(occurrence_sums, pass_sums)

@@ -107,14 +107,11 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpRes
 async def _refund_totals(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, str]:
     """Return the formatted sums that cancelling these occurrences would and would not refund.
 
-    Money is not refunded if it was charged back, or if its refund has failed before. Both texts are empty
-    while an event's payments are still being counted.
+    Money is not refunded if it was charged back, or if its refund has failed before.
     """
     refunds, unsent = Counter[str](), Counter[str]()
     for path in (f"/v1/events/{date.event}" for date in dates if date.event):
         summary = await visitor.api.read(EventSummary, f"{path}/summary")
-        if not summary.complete:
-            return "", ""
         if (sums := summary.payments) and sums.payers:
             unsent_minor = (await visitor.api.read(UnsentRefunds, f"{path}/unsent-refunds")).unsent_minor
             refunds[sums.currency] += sums.returnable_minor - unsent_minor

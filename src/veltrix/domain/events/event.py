@@ -527,6 +527,13 @@ class EventSpec:
         """The days that are neither cancelled nor over."""
         return tuple(day for day in self.scheduled_days() if now_ms < day.ends_ms(self.time_zone))
 
+    @property
+    def price_currency(self) -> str:
+        """The currency of the prices, or the euro if everything is free."""
+        return next(
+            (ticket_type.currency for ticket_type in self.categories if ticket_type.price_minor), "EUR"
+        )
+
     def day_admits(self, key: str, categories: Collection[str]) -> bool:
         """Whether a ticket with these ticket type and add-on keys is valid on the day `key`."""
         for ticket_type in map(self.ticket_type, categories):

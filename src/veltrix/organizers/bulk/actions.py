@@ -50,6 +50,7 @@ from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.store import RecordStore
 from veltrix.registrations.applications import DeclineNote
 from veltrix.registrations.note_operations import NoteBody
+from veltrix.registrations.order_rows.figures import labels_of, order_row
 from veltrix.registrations.selections import (
     needs_journal_rules,
     people_query,
@@ -649,7 +650,7 @@ def _applies(body: ActionBody, event: Event, registration: Registration, day: Da
     if action in (Action.CANCEL, Action.RELEASE_UNPAID):
         return registration.status in ACTIVE if action is Action.CANCEL else is_releasable(registration)
     if action in TASK_ACTIONS:
-        return TASK_ACTIONS[action].applies(event, registration)
+        return labels_of([TASK_ACTIONS[action]]) in order_row(event, registration).labels
     if action is Action.ASK_TO_CONFIRM:
         return can_be_asked_to_confirm(registration)
     if action is Action.CONFIRM:

@@ -232,7 +232,7 @@ class BankRefundList:
     async def _registrations(self, criteria: Filter, after: int, limit: int) -> list[Registration]:
         """Load matching registrations.
 
-        The search index is tried first, because the fallback query has to decode every registration. The
+        The order rows are tried first, because the fallback query has to decode every registration. The
         search ignores `after`, so its result is used only if it contains all matches.
         """
         with suppress(Unavailable):

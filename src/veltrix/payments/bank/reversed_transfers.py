@@ -7,7 +7,6 @@ from __future__ import annotations
 from veltrix.domain.events.event import Event
 from veltrix.domain.statement import PaymentLine
 from veltrix.formatting.formats import local_day
-from veltrix.payments.bank.statement_scope import currency_of
 from veltrix.payments.bank.unmatched_payments import (
     BankPayerDetails,
     Reason,
@@ -40,7 +39,7 @@ class ReversedTransfers:
         question = UnmatchedPayment(
             Reason.REVERSED,
             amount_minor,
-            currency_of(event),
+            event.spec.price_currency,
             transfer.day or payment.day or recorded_day,
             payment_key=transfer.payment_key,
             reversal=command,

@@ -18,7 +18,6 @@ from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import statement_of
 from veltrix.observability.logging import get_logger
-from veltrix.payments.bank.organizer_accounts import organizer_iban
 from veltrix.payments.bank.statement_history import SeenPaymentStore
 from veltrix.payments.bank.statement_matching import Balance
 from veltrix.payments.bank.statement_plan import Action, Plan, plans_with_action, run_concurrently
@@ -28,8 +27,14 @@ from veltrix.payments.bank.statement_recording import (
     imported_transfer,
     transfer_command,
 )
-from veltrix.payments.bank.statement_report import BankPayment, BankReport, build_report, report_payment
-from veltrix.payments.bank.statement_scope import StatementScope, currency_of
+from veltrix.payments.bank.statement_report import (
+    BankPayment,
+    BankReport,
+    build_report,
+    named_events,
+    report_payment,
+)
+from veltrix.payments.bank.statement_scope import StatementScope
 from veltrix.payments.bank.statements.reader import (
     ParsedStatement,
     StatementParseParams,
@@ -79,11 +84,11 @@ class StatementReader:
         """Parse a statement. `columns` and `decimal` override the detection; see `StatementParseParams`."""
         params = StatementParseParams(
             self._settings.current.import_max_rows,
-            events={event.id: currency_of(event) for event in scope.events.values()},
+            events={event: terms.currency for event, terms in scope.events.items()},
             currency=scope.currency,
             columns=columns or {},
             decimal=decimal,
-            own_ibans=frozenset(map(organizer_iban, scope.events.values())) - {""},
+            own_ibans=frozenset(terms.iban for terms in scope.events.values()) - {""},
         )
         return await self._run_isolated(read_bank_file, raw, params, ParsedStatement)
 
@@ -148,8 +153,9 @@ class StatementImporter:
             # Fail before any change if an event's version of the business rules is too old for imports.
             for event in {match.current.event for plan in statement_plan.plans for match in plan.matches}:
                 await self._recorder.require_rules(event)
+            named = await named_events(self._queries, scope, statement_plan.plans)
             reports = {
-                plan.payment.key: report_payment(plan, scope, request.language, dry_run=dry_run)
+                plan.payment.key: report_payment(plan, named, request.language, dry_run=dry_run)
                 for plan in statement_plan.plans
             }
             # The statement also shows who has not paid by their deadline. Those reservations are released.
@@ -164,11 +170,7 @@ class StatementImporter:
                 await run_concurrently(
                     lambda reservation: self._recorder.release_overdue_hold(request, reservation), unpaid
                 )
-                events = (
-                    [ALL_EVENTS]
-                    if scope.is_organizer_wide
-                    else [event.id for event in scope.events_in_scope()]
-                )
+                events = [ALL_EVENTS] if scope.is_organizer_wide else list(scope.events_in_scope())
                 # Record the import, which completes the task of uploading statements again after a restore.
                 await self._restores.note_statement(scope.organizer, events, self._clock.now_ms())
                 await self._import_times.note(scope.organizer, events, self._clock.now_ms())

@@ -145,7 +145,7 @@ class LegacyImports:
             return True
         decisions = [decision for ids in settled_ids if (decision := await self._ids.decision(ids.command))]
         recorded_ms = max((decision.log_time_ms for decision in decisions), default=self._now_ms)
-        zone = self._scope.events[group.event].spec.time_zone
+        zone = self._scope.events[group.event].time_zone
         recorded_day, today = (local_day(at_ms, zone).isoformat() for at_ms in (recorded_ms, self._now_ms))
         # A date in the future cannot be right, so it is no evidence.
         return any(recorded_day < plan.payment.day <= today for plan in plans)

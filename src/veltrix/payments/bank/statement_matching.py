@@ -14,15 +14,13 @@ import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass
-from typing import Final
 
 from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup, OrderOccurrences
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.money.orders import only_payer
 from veltrix.domain.money.payment_reference import payers_by_number
-from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.formatting.name_matching import phonetic_key
 from veltrix.payments.bank.booking_payments import (
@@ -31,16 +29,16 @@ from veltrix.payments.bank.booking_payments import (
     payable_amounts,
 )
 from veltrix.payments.bank.match_suggestions import Debtor, DebtorIndex
-from veltrix.payments.bank.statement_scope import StatementScope, currency_of
+from veltrix.payments.bank.statement_scope import StatementScope
 from veltrix.payments.bank.statements.reader import StatementPayment
-from veltrix.ports.paging import registration_pages
+from veltrix.ports.order_rows import Label
+from veltrix.ports.paging import load_events, registration_pages
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
+from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.web.problems import Problem
-
-_DECRYPT_BATCH_SIZE: Final = 64
 
 
 @dataclass(slots=True, eq=False)
@@ -83,12 +81,14 @@ class PaymentMatcher:
     def __init__(
         self,
         queries: Queries,
+        orders: OrderRows,
         vault: Vault,
         event_cache: EventCache,
         bookings: BookingLookup,
         allocator: BookingTransferAllocator,
     ) -> None:
         self._queries = queries
+        self._orders = orders
         self._vault = vault
         self._event_cache = event_cache
         self._bookings = bookings
@@ -131,16 +131,14 @@ class PaymentMatcher:
         """
         debtors = defaultdict[str, list[Debtor]](list)
         skipped = set(excluded)
-        for event in sorted(scope.events_in_scope(), key=lambda event: event.spec.starts_ms()):
+        pages = await self._orders.of_organizer(scope.organizer, Label.DEBTOR)
+        events = await load_events(self._queries, filter(scope.includes, pages))
+        for event in sorted(events.values(), key=lambda event: event.spec.starts_ms()):
             # An import for all events skips those that expect no payments.
             if not scope.event and (event.spec.payment is None or event.status is EventStatus.CANCELLED):
                 continue
-            for criteria in (
-                Filter(event.id, payments=frozenset({PaymentState.DUE})),
-                Filter(event.id, statuses=frozenset({RegistrationStatus.EXPIRED})),
-            ):
-                async for page in self._pages(criteria, _DECRYPT_BATCH_SIZE):
-                    debtors[currency_of(event)] += await self._debtors_among(scope, page, skipped)
+            async for page in self._readable(event.id, pages[event.id]):
+                debtors[event.spec.price_currency] += await self._debtors_among(scope, page, skipped)
         return {currency: DebtorIndex(group) for currency, group in debtors.items()}
 
     async def _debtors_among(
@@ -164,7 +162,7 @@ class PaymentMatcher:
     ) -> AsyncIterator[tuple[int, Registration, str]]:
         """Yield each reference number that is in use, with its registration and its payer."""
         missing = set(numbers)
-        async for page in self._pages(Filter(event), limits.PAGE_MAX_ROWS):
+        async for page in self._readable(event, registration_pages(self._queries, Filter(event))):
             for registration in page:
                 for number, payer in payers_by_number(registration).items() if registration.seats else ():
                     if number in missing:
@@ -173,10 +171,12 @@ class PaymentMatcher:
             if not missing:
                 return
 
-    async def _pages(self, criteria: Filter, size: int) -> AsyncIterator[list[Registration]]:
-        async for page in registration_pages(self._queries, criteria, size):
+    async def _readable(
+        self, event: str, pages: AsyncIterator[list[Registration]]
+    ) -> AsyncIterator[list[Registration]]:
+        async for page in pages:
             try:
-                await self._event_cache.find(criteria.event)
+                await self._event_cache.find(event)
             except Problem:  # the event's keys were destroyed after the retention period
                 return
             yield page

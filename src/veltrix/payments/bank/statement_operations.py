@@ -27,6 +27,7 @@ from veltrix.payments.bank.statements.columns import StatementField
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
 from veltrix.records.store import RecordStore
+from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.spreadsheets.reader_protocol import FileOverview, SeenColumn
 from veltrix.spreadsheets.xlsx_export import XLSX
 from veltrix.web.disconnects import cancel_on_disconnect
@@ -105,6 +106,7 @@ class StatementOperations:
         files: TemporaryFiles,
         reader: StatementReader,
         importer: StatementImporter,
+        orders: OrderRows,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -112,6 +114,7 @@ class StatementOperations:
         self._files = files
         self._reader = reader
         self._importer = importer
+        self._orders = orders
         self._uploads = RecordStore(ports.documents, signer, ports.entropy, "bank-file", _Upload)
 
     @Operation(
@@ -279,7 +282,9 @@ class StatementOperations:
         return await self.import_upload(request, body, is_replay=True)
 
     async def _scope(self, request: HttpRequest) -> StatementScope:
-        return await statement_scope(self._ports.queries, await event_scope(self._event_cache, request))
+        return await statement_scope(
+            self._ports.queries, self._orders, await event_scope(self._event_cache, request)
+        )
 
     async def _find_upload(self, request: HttpRequest, scope: EventScope) -> _Upload:
         """Load the upload in the request's path. Raises `Problem` unknown_file."""

@@ -14,21 +14,20 @@ from copy import copy
 from dataclasses import dataclass
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.event import Event
 from veltrix.domain.money.payment_reference import event_key
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration
 from veltrix.domain.rules.deadlines import overdue_until_ms
 from veltrix.domain.rules.lookup import payment_of
 from veltrix.formatting.formats import local_day
 from veltrix.payments.bank.match_suggestions import DebtorIndex, MatchSuggestion, split_amount
-from veltrix.payments.bank.organizer_accounts import organizer_iban
 from veltrix.payments.bank.returned_refunds import ReturnedRefunds
 from veltrix.payments.bank.statement_history import SeenPayment, SeenPaymentStore, SimilarPayments
 from veltrix.payments.bank.statement_ids import IdAllocator, IdGroup
 from veltrix.payments.bank.statement_legacy import LegacyImports
 from veltrix.payments.bank.statement_matching import PaymentMatcher, ReferenceMatches
 from veltrix.payments.bank.statement_plan import Action, Plan, plans_with_action, run_concurrently
-from veltrix.payments.bank.statement_scope import StatementScope, currency_of
+from veltrix.payments.bank.statement_scope import StatementScope
 from veltrix.payments.bank.statements.reader import StatementPayment
 from veltrix.payments.bank.statements.transactions import IgnoredRow, IgnoreReason
 from veltrix.payments.bank.unmatched_payments import (
@@ -39,7 +38,7 @@ from veltrix.payments.bank.unmatched_payments import (
     UnmatchedPaymentStore,
     events_of,
 )
-from veltrix.ports.paging import all_registrations
+from veltrix.ports.paging import all_registrations, load_events
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.records.refund_accounts import RefundAccountStore
@@ -108,7 +107,7 @@ class StatementPlanner:
         _flag_possible_duplicates(plans, history)
         # An incoming payment may be a refund that the recipient's bank has sent back.
         await self._returned.recognize(scope, plans_with_action(Action.RECORD, plans), questions)
-        currencies = {scope.currency, *map(currency_of, scope.events_in_scope())}
+        currencies = {scope.currency, *(terms.currency for terms in scope.events_in_scope().values())}
         for plan in plans_with_action(Action.RECORD, plans):
             _classify(plan, scope, currencies)
         await self._suggest(scope, plans, questions)
@@ -260,7 +259,7 @@ def _review_reason(plan: Plan, scope: StatementScope, currencies: set[str]) -> R
     if plan.refund is not None:
         return Reason.RETURNED_REFUND
     payment, matches = plan.payment, plan.distinct_matches
-    event_currencies = [currency_of(scope.events[match.referenced.event]) for match in matches]
+    event_currencies = [scope.events[match.referenced.event].currency for match in matches]
     if payment.currency not in currencies or any(
         currency != payment.currency for currency in event_currencies
     ):
@@ -342,7 +341,7 @@ async def unpaid_reservations(
     new_plans = [plan for plan in plans if plan.action in (Action.RECORD, Action.QUEUE_FOR_REVIEW)]
     possibly_paid_ids = {match.current.id for plan in new_plans for match in plan.matches}
     possibly_paid_ids |= {part.registration for plan in new_plans for part in plan.suggestion.parts}
-    for event in _events_of_account(scope, plans):
+    for event in await _events_of_account(queries, scope, plans):
         zone = event.spec.time_zone
         unpaid_filter = Filter(event.id, SEATED, payments=frozenset({PaymentState.DUE}))
         today = local_day(now_ms, zone).isoformat()
@@ -362,17 +361,14 @@ async def unpaid_reservations(
                 yield registration
 
 
-def _events_of_account(scope: StatementScope, plans: Sequence[Plan]) -> list[Event]:
+async def _events_of_account(queries: Queries, scope: StatementScope, plans: Sequence[Plan]) -> list[Event]:
     """Return the events that use the statement's bank account and give late transfers a grace period.
 
     If the events use several accounts, the payments' references show which account the statement is for.
     """
-    events = [
-        event for event in scope.events_in_scope() if event.status in (EventStatus.OPEN, EventStatus.CLOSED)
-    ]
-    ibans = set(map(organizer_iban, events)) - {""}
+    current = {event: terms.iban for event, terms in scope.events_in_scope().items() if terms.is_current}
+    ibans = set(current.values()) - {""}
     if len(ibans) > 1:
-        ibans = {
-            organizer_iban(scope.events[match.referenced.event]) for plan in plans for match in plan.matches
-        }
-    return [event for event in events if event.spec.transfer_grace_days and organizer_iban(event) in ibans]
+        ibans = {scope.events[match.referenced.event].iban for plan in plans for match in plan.matches}
+    events = await load_events(queries, (event for event, iban in current.items() if iban in ibans))
+    return [event for event in events.values() if event.spec.transfer_grace_days]

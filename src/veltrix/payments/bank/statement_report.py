@@ -7,14 +7,18 @@ for the organizer's review. The API calls an item in that queue a "question".
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping, Sequence
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain.events.event import Event
 from veltrix.payments.bank.statement_plan import Action, Plan
 from veltrix.payments.bank.statement_scope import StatementScope
 from veltrix.payments.bank.statements.transactions import IgnoredRow, IgnoreReason
 from veltrix.payments.bank.unmatched_payments import Part, Reason
+from veltrix.ports.paging import load_events
+from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_responses import BalanceOut
 from veltrix.web.problems import OtherEvent
 
@@ -73,7 +77,14 @@ class BankReport(msgspec.Struct):
     ignored: list[IgnoredRow]
 
 
-def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run: bool) -> BankPayment:
+async def named_events(queries: Queries, scope: StatementScope, plans: Sequence[Plan]) -> dict[str, Event]:
+    """Load the events that the plans concern, and that the caller may see."""
+    ids = {event for plan in plans for event in (plan.question_event, plan.other_event)}
+    ids.update(match.current.event for plan in plans for match in plan.matches)
+    return await load_events(queries, filter(scope.key.can_access_event, ids & scope.events.keys()))
+
+
+def report_payment(plan: Plan, events: Mapping[str, Event], language: str, *, dry_run: bool) -> BankPayment:
     """Build a payment's report from its plan. Recording it later replaces the result `would_record`."""
     payment, matches = plan.payment, plan.distinct_matches
     report = BankPayment(
@@ -87,16 +98,16 @@ def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run:
     event = plan.question_event
     if len(matches) == 1:
         report.registration, event = matches[0].current.id, matches[0].current.event
-    if event in scope.events and scope.key.can_access_event(event):
-        report.event = OtherEvent.of(scope.events[event], language)
+    if event in events:
+        report.event = OtherEvent.of(events[event], language)
     if plan.action is Action.ALREADY_RECORDED:
         report.result = "known"
     elif plan.action is Action.DISMISSED:
         report.result = "dismissed"
     elif plan.action is Action.OTHER_EVENT:
         report.result = "other_event"
-        if plan.other_event in scope.events and scope.key.can_access_event(plan.other_event):
-            report.other_event = OtherEvent.of(scope.events[plan.other_event], language)
+        if plan.other_event in events:
+            report.other_event = OtherEvent.of(events[plan.other_event], language)
     elif plan.reason is not None:
         matched = len(matches) == 1 and plan.reason is not Reason.OTHER_CURRENCY
         report.result = "question" if matched else "unmatched"

@@ -8,11 +8,12 @@ from collections import Counter
 from dataclasses import dataclass
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.events.event import Event
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import ApiKey
-from veltrix.ports.paging import all_events
+from veltrix.ports.order_rows import EventTerms
+from veltrix.ports.paging import load_events
 from veltrix.ports.queries import Queries
+from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
@@ -41,15 +42,15 @@ class EventScope:
 class StatementScope(EventScope):
     """An event scope with the data needed to import a statement."""
 
-    events: dict[str, Event]
+    events: dict[str, EventTerms]
     """All the organizer's events by id, also outside the scope, because they may share a bank account."""
     fallback_event: str
     """The id of the event that lists payments whose event is unknown. Empty for an organizer-wide scope."""
     currency: str
     """The most common currency of the events in the scope."""
 
-    def events_in_scope(self) -> list[Event]:
-        return [event for event in self.events.values() if self.includes(event.id)]
+    def events_in_scope(self) -> dict[str, EventTerms]:
+        return {event: terms for event, terms in self.events.items() if self.includes(event)}
 
 
 async def event_scope(event_cache: EventCache, request: HttpRequest) -> EventScope:
@@ -58,22 +59,16 @@ async def event_scope(event_cache: EventCache, request: HttpRequest) -> EventSco
     return EventScope(request.organizer_key, event)
 
 
-async def statement_scope(queries: Queries, scope: EventScope) -> StatementScope:
-    """Load the events for a scope. Raises `Problem` if it is limited to events that do not exist."""
-    events = {view.event.id: view.event async for view in all_events(queries, scope.organizer)}
-    in_scope = [event for event in events.values() if scope.includes(event.id)]
-    paid_events = [event for event in in_scope if event.spec.payment is not None] or in_scope
-    if not paid_events and not scope.is_organizer_wide:
-        raise Problem("unknown_event")
-    fallback_event = (
-        "" if scope.is_organizer_wide else max(paid_events, key=lambda event: event.spec.starts_ms()).id
-    )
-    currencies = Counter(map(currency_of, paid_events))
+async def statement_scope(queries: Queries, orders: OrderRows, scope: EventScope) -> StatementScope:
+    """Load the events' terms for a scope. Raises `Problem` if it is limited to events that do not exist."""
+    events = await orders.event_terms(scope.organizer)
+    in_scope = list(filter(scope.includes, events))
+    paid_events = [event for event in in_scope if events[event].takes_payments] or in_scope
+    fallback_event = ""
+    if not scope.is_organizer_wide:
+        if not (loaded := await load_events(queries, paid_events)):
+            raise Problem("unknown_event")
+        fallback_event = max(loaded.values(), key=lambda event: event.spec.starts_ms()).id
+    currencies = Counter(events[event].currency for event in paid_events)
     currency = max(currencies, key=currencies.__getitem__, default="EUR")
     return StatementScope(scope.key, scope.event, events, fallback_event, currency)
-
-
-def currency_of(event: Event) -> str:
-    return next(
-        (ticket_type.currency for ticket_type in event.spec.categories if ticket_type.price_minor), "EUR"
-    )

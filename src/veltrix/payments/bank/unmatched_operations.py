@@ -35,7 +35,7 @@ from veltrix.payments.bank.statement_recording import (
     imported_transfer,
     transfer_command,
 )
-from veltrix.payments.bank.statement_scope import EventScope, currency_of, event_scope
+from veltrix.payments.bank.statement_scope import EventScope, event_scope
 from veltrix.payments.bank.unmatched_legacy import close_leftover_questions
 from veltrix.payments.bank.unmatched_payments import (
     PAYMENTS_LOCK,
@@ -471,7 +471,7 @@ class UnmatchedPaymentOperations:
             if current is None or current.id in parts:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
             event = await self._recorder.find_event(current.event)
-            if currency_of(event) != question.currency:
+            if event.spec.price_currency != question.currency:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
             # A real payment turns test-mode tickets into real ones. They are already confirmed, so they must
             # be paid in full.

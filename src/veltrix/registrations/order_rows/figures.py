@@ -18,7 +18,8 @@ Rows are stored, so a change of their meaning needs a migration that empties the
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from enum import Enum
 from functools import cache
 from typing import Final
 
@@ -41,7 +42,6 @@ from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import tickets_without_slot
 from veltrix.domain.statement import Statement, statement_of, without_test_money
 from veltrix.ports.order_rows import Label, Movement, OrderRow
-from veltrix.ports.people_search import Pending
 
 HOUR_MS: Final = 3_600_000
 
@@ -57,8 +57,7 @@ def order_row(event: Event, registration: Registration, seq: int = 0) -> OrderRo
     movements = []
     if registration.payment is not UNSET:
         statement = statement_of(event, registration)
-        for state in statement.states:
-            labels |= Label[state.name]
+        labels |= labels_of(statement.states)
         statement = without_test_money(event, registration, statement)
         _add_money(figures, registration, statement)
         movements = [part for part in _movements(registration.id, statement) if part.amount_minor]
@@ -67,6 +66,11 @@ def order_row(event: Event, registration: Registration, seq: int = 0) -> OrderRo
     counted = {name: amount for name, amount in figures.items() if amount} | label_figures(labels)
     person = registration.person if status in ACTIVE else ""
     return OrderRow(registration.id, seq, registration.arrival, labels, person, counted, movements)
+
+
+def labels_of(members: Iterable[Enum]) -> Label:
+    """Return the labels for statuses, payment states or members of `Pending`."""
+    return Label(sum(Label[member.name] for member in members))
 
 
 @cache
@@ -93,8 +97,8 @@ def _validity(event: Event) -> tuple[object, ...]:
 
 def _labels(event: Event, registration: Registration) -> Label:
     labels = Label.ORDER | Label[registration.status.name]
-    for pending in pending_issues(event, registration):
-        labels |= Label[pending.name]
+    for pending in _pending_labels(event, registration):
+        labels |= pending
     if registration.invoices:
         labels |= Label.INVOICED
     if registration.status is RegistrationStatus.EXPIRED or PaymentState.DUE in registration.payment_states():
@@ -106,23 +110,23 @@ def _labels(event: Event, registration: Registration) -> Label:
     return labels
 
 
-def pending_issues(event: Event, registration: Registration) -> Iterator[Pending]:
+def _pending_labels(event: Event, registration: Registration) -> Iterator[Label]:
     """Yield what the organizer has to settle for a registration."""
     spec, payment = event.spec, registration.payment
     if registration.overdue_since_ms is not None:
-        yield Pending.TRANSFER
+        yield Label.TRANSFER
     # The hold is overdue, and no unmatched transfer (`questions`) awaits review.
     if registration.hold_deadline_ms and payment and payment.overdue and not payment.questions:
-        yield Pending.SHORTFALL
+        yield Label.SHORTFALL
     if elsewhere_refund_minor(event, registration) > 0:
-        yield Pending.REFUND_ELSEWHERE
+        yield Label.REFUND_ELSEWHERE
     if registration.status is RegistrationStatus.CONFIRMED and any(
         ticket.price_minor or ticket.arranged for ticket in tickets_without_slot(spec, registration)
     ):
-        yield Pending.SLOT
+        yield Label.SLOT
     has_tickets = registration.status in SEATED and event.status is not EventStatus.CANCELLED
     if has_tickets and tickets_on_cancelled_days(spec, registration):
-        yield Pending.CANCELLED_DAY
+        yield Label.CANCELLED_DAY
 
 
 def _ticket_figures(registration: Registration) -> _Figures:

@@ -123,15 +123,14 @@ class OrderRows:
         partitions = [partition_of(event)]
         try:
             if not await self.writer.catch_up_if_near(limits.ORDER_ROWS_BACKLOG_FACTS, partitions):
-                scanned = await self._scan(event, limits.ORDER_ROWS_SCANNED_MAX)
-                if scanned.count(Label.ORDER) < limits.ORDER_ROWS_SCANNED_MAX:
+                if scanned := await self._scan_if_small(event):
                     return scanned
                 await self.writer.catch_up(partitions)
             if event in await self._store.outdated_events():
                 await self.writer.refresh(event)
         except PortError:  # lists and totals are also needed while the disk is full
             return await self._scan(event, sys.maxsize)
-        return _StoredOrders(await self._store.totals(event), self._store, self._queries, event)
+        return await self._stored(event)
 
     async def of_organizer(
         self, organizer: str, labels: Label
@@ -166,6 +165,16 @@ class OrderRows:
         ]
         labelled = await self._store.events_with(organizer, label_figures(_NEEDS_ATTENTION))
         return sorted({*outdated, *labelled}), is_complete
+
+    async def _stored(self, event: str) -> EventOrders:
+        return _StoredOrders(await self._store.totals(event), self._store, self._queries, event)
+
+    async def _scan_if_small(self, event: str) -> EventOrders | None:
+        limit = limits.ORDER_ROWS_SCANNED_MAX
+        if (await self._stored(event)).count(Label.ORDER) >= limit:
+            return None
+        scanned = await self._scan(event, limit)
+        return scanned if scanned.count(Label.ORDER) < limit else None
 
     async def _scan(self, event: str, limit: int) -> EventOrders:
         """Compute the rows from the ledger, and stop once there are `limit`."""

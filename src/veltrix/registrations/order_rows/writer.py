@@ -104,16 +104,10 @@ async def read_facts(queries: Queries, partition: int, seqs: Collection[int]) ->
     return facts
 
 
-def currency_of(event: Event) -> str:
-    return next(
-        (ticket_type.currency for ticket_type in event.spec.categories if ticket_type.price_minor), "EUR"
-    )
-
-
 def _terms_of(event: Event) -> EventTerms:
     spec, payment = event.spec, event.spec.payment
     return EventTerms(
-        currency=currency_of(event),
+        currency=spec.price_currency,
         iban=payment.transfer.iban if payment and payment.transfer else "",
         time_zone=spec.time_zone,
         takes_payments=payment is not None,

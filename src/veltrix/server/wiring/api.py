@@ -232,7 +232,7 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
     """Payments and refunds by hand and by bank transfer."""
     actions = features.registrations.actions
     return [
-        PaymentListOperations(base.ports.queries, base.ports.vault, base.people, base.journal),
+        PaymentListOperations(base.ports.queries, base.ports.vault, base.orders, base.journal),
         ManualPaymentOperations(base.ports.clock, base.submitter, actions, _reversed_transfers(base)),
         *_bank_statements(base, features),
         RefundFileOperations(
@@ -263,7 +263,7 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
     recorder = BankTransferRecorder(
         queries, clock, event_cache, base.submitter, allocator, base.refund_accounts
     )
-    matcher = PaymentMatcher(queries, ports.vault, event_cache, bookings, allocator)
+    matcher = PaymentMatcher(queries, base.orders, ports.vault, event_cache, bookings, allocator)
     returned_refunds = ReturnedRefunds(
         base.stores.refund_files, base.refund_accounts, features.bank_refunds.files
     )
@@ -282,7 +282,7 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
     reader = StatementReader(base.settings, base.isolation)
     return [
         StatementOperations(
-            ports, base.settings, base.signer, event_cache, features.jobs.files, reader, importer
+            ports, base.settings, base.signer, event_cache, features.jobs.files, reader, importer, base.orders
         ),
         UnmatchedPaymentOperations(
             ports, event_cache, locks, bookings, allocator, history, unmatched, recorder, returned_refunds
@@ -320,7 +320,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
             features.jobs.runner.create_throttle,
         ),
         PrintPreviewOperations(base.event_cache, isolation, print_data, layouts),
-        SummaryOperations(people, base.stores.invitations, base.ports.clock, base.ports.queries),
+        SummaryOperations(base.orders, people, base.stores.invitations, base.ports.clock, base.ports.queries),
         reports,
         ReportFileOperations(base.ports.clock, base.event_cache, isolation, reports),
         SeatingPlanOperations(base.settings, base.submitter.gateway, isolation),

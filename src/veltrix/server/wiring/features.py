@@ -472,7 +472,9 @@ class InvoiceHandlers:
             base.isolation,
         )
         self.exports = AccountingExport(
-            BooksReader(base.ports, base.signer, base.journal, base.billing.reconciler, statements),
+            BooksReader(
+                base.ports, base.signer, base.journal, base.orders, base.billing.reconciler, statements
+            ),
             jobs.runner,
             jobs.files,
             base.isolation,

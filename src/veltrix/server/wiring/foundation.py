@@ -83,9 +83,10 @@ from veltrix.records.refund_accounts import RefundAccountStore
 from veltrix.records.restores import RestoreStore
 from veltrix.records.statement_times import StatementTimeStore
 from veltrix.records.withheld_mails import WithheldMailStore
-from veltrix.registrations.bounced_mail import BounceAwarePeopleSearch
+from veltrix.registrations.bounced_mail import BouncedMail
 from veltrix.registrations.live.queue_position import WatchersByPartition
 from veltrix.registrations.order_rows.reader import OrderRows
+from veltrix.registrations.people import People
 from veltrix.registrations.people_index import PeopleIndex
 from veltrix.registrations.rows import RegistrationRows
 from veltrix.series.passes.visits import VisitStore
@@ -236,8 +237,7 @@ class Foundation:
         self.waitlists = WaitlistPositions(ports.queries)
         self.cache_updates = CacheUpdates(self.event_cache, self.waitlists)
         self.orders = OrderRows(ports.order_rows, ports.queries, ports.log.identity.partitions, ports.clock)
-        people = externals.people or PeopleIndex(ports.queries, ports.vault, stores.notes)
-        self.people = BounceAwarePeopleSearch(people, self.notification, ports.queries)
+        self.people = self._build_people(externals.people)
 
         self.queue_watchers = WatchersByPartition(ports.log.identity.partitions, settings.stream_coalesce_s)
         self.stream_hub = StreamHub(
@@ -264,6 +264,11 @@ class Foundation:
             self.ports.queries, self.ports.clock, self.notification, self.stores.changes
         )
         self.registration_rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
+
+    def _build_people(self, index: PeopleSearch | None) -> People:
+        queries, vault, notes = self.ports.queries, self.ports.vault, self.stores.notes
+        bounces = BouncedMail(self.notification, queries)
+        return People(index or PeopleIndex(queries, vault, notes), self.orders, bounces, notes, vault)
 
     def _build_mail_checks(self) -> tuple[MailStates, DeliverabilityChecker]:
         states = MailStates(self.ports.clock, self.settings, self.stores.mail_accounts, self.notification)

@@ -18,7 +18,6 @@ from veltrix.server.wiring.console import Console
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.tasks.announcer import NewsAnnouncer
 from veltrix.tasks.event_tasks import EventTaskFinder
-from veltrix.tasks.indexes import SearchIndexes
 from veltrix.tasks.notifier import TaskNotifier
 from veltrix.tasks.operations import TaskOperations
 from veltrix.tasks.organization_tasks import OrganizationTaskFinder
@@ -63,10 +62,9 @@ class TaskParts:
             stores.restores,
             stores.answer_files,
         )
-        indexes = SearchIndexes(ports, stores.notes, base.people)
         events = EventTaskFinder(
             ports,
-            indexes,
+            base.orders,
             base.people,
             stores.payments,
             self.restores,
@@ -77,7 +75,7 @@ class TaskParts:
         )
         watched = WatchedEvents(ports, base.orders, stores.restores)
         self.list = TaskList(ports, base.signer, organization, events, watched)
-        self.operations = TaskOperations(ports, base.settings, self.list, indexes, stores.invitations)
+        self.operations = TaskOperations(ports, base.settings, self.list, base.people, stores.invitations)
         self.notifier = None
         if console is not None:
             announcer = NewsAnnouncer(base.settings, console.subscribers, base.record_webhooks)

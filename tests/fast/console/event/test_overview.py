@@ -12,6 +12,7 @@ from tests.support.platform import EVENT, order_body
 from veltrix.console.common.api import MemberApi
 from veltrix.console.event import overview
 from veltrix.console.event.sales_chart import HOUR_MS, Curve, chart_of
+from veltrix.domain import limits
 from veltrix.formatting.formatter import Formatter
 from veltrix.jobs.runner import Job
 from veltrix.ports.documents import Document
@@ -267,3 +268,22 @@ async def test_tickets_that_share_all_seats_have_no_limit_of_their_own():
         page = await (await sign_in()).open(f"/console/events/{event}")
         counts = re.findall(r'<div class="sold end">\s*(<b>[^\n]*)', page)
         assert [page_text(count).strip() for count in counts] == ["0", "0", "0 of 5"]
+
+
+async def test_a_large_events_overview_does_not_wait_for_its_answers(monkeypatch):
+    monkeypatch.setattr(limits, "SUMMARY_DECRYPTED_MAX", 0)
+    async with running_console() as (platform, _, sign_in):
+        question = {
+            "key": "diet",
+            "label": "Diet",
+            "kind": "multiple",
+            "choices": {"a": "Vegan", "b": "Fish"},
+        }
+        event = await platform.open_event(form={"questions": [question]})
+        await platform.register(event, order_body("Ada", answers={"diet": ["a"]}))
+        owner = await sign_in()
+        with monkeypatch.context() as loading:
+            loading.setattr(platform.service.foundation.people, "counts", lambda _: asyncio.Event().wait())
+            assert "Vegan" not in await owner.open(f"/console/events/{event}")
+        monkeypatch.setattr(overview, "_ANSWERS_TIMEOUT_S", 60)
+        assert "Vegan" in await owner.open(f"/console/events/{event}")

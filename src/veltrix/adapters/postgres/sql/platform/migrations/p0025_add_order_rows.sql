@@ -30,7 +30,7 @@ CREATE TABLE IF NOT EXISTS registration.order_rows (
 );
 CREATE INDEX IF NOT EXISTS order_rows_by_arrival ON registration.order_rows (event, arrival, labels);
 CREATE INDEX IF NOT EXISTS order_rows_by_person ON registration.order_rows (event, person) WHERE person <> '';
-CREATE INDEX IF NOT EXISTS order_rows_outdated ON registration.order_rows (event) WHERE (labels & 1) = 1;
+CREATE INDEX IF NOT EXISTS order_rows_outdated ON registration.order_rows (event, labels) WHERE (labels & 1) = 1;
 
 -- The payments and sent refunds of each registration. The parts of one payment share their `key`.
 CREATE TABLE IF NOT EXISTS registration.order_movements (

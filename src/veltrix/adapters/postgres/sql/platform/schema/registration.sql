@@ -98,7 +98,7 @@ CREATE TABLE registration.order_rows (
 );
 CREATE INDEX order_rows_by_arrival ON registration.order_rows (event, arrival, labels);
 CREATE INDEX order_rows_by_person ON registration.order_rows (event, person) WHERE person <> '';
-CREATE INDEX order_rows_outdated ON registration.order_rows (event) WHERE (labels & 1) = 1;
+CREATE INDEX order_rows_outdated ON registration.order_rows (event, labels) WHERE (labels & 1) = 1;
 
 -- The payments and sent refunds of each registration. The parts of one payment share their `key`.
 CREATE TABLE registration.order_movements (
