@@ -482,9 +482,13 @@ class CommandGateway:
 async def _offset_of_reply(problem: Problem, reply_future: ReplyFuture | None) -> int:
     """Recover the log offset after an append with an unknown outcome, by waiting for the command's reply.
 
-    Raises `problem` if the append failed in another way, or if no reply arrives.
+    Raises `problem` if the append failed in another way, or if no reply arrives soon. The record may never
+    have been written, and then only the client's retry can succeed.
     """
-    reply = await reply_future if reply_future is not None and problem.code == "outcome_unknown" else None
+    if reply_future is None or problem.code != "outcome_unknown":
+        raise problem
+    await asyncio.wait([reply_future], timeout=limits.UNKNOWN_APPEND_WAIT_S)
+    reply = reply_future.result() if reply_future.done() else None
     if reply is None:
         raise problem
     sometimes("desk.outcome_told")

@@ -57,8 +57,17 @@ def is_outage(error: Exception) -> bool:
     return isinstance(error, Unavailable | OutcomeUnknown)
 
 
+def lease_end_ms(now_ms: int) -> int:
+    return now_ms + round(limits.WORK_LEASE_S * 1000)
+
+
+def was_claimed_within(record: Record[_T], seconds: float, now_ms: int) -> bool:
+    """Return whether the record has a lease of at most this age. The owner's clock may be ahead."""
+    return abs(lease_end_ms(now_ms) - record.document.due_ms) < seconds * 1000
+
+
 def is_due_or_leased(record: Record[_T], now_ms: int) -> bool:
-    return record.document.due_ms <= now_ms + limits.WORK_LEASE_S * 1000
+    return record.document.due_ms <= lease_end_ms(now_ms)
 
 
 def _message(name: str, kind: WorkKind) -> str:
@@ -208,7 +217,7 @@ class DueWork(Generic[_T]):
             or len(self._urgent) >= self._concurrency
         ):
             return False
-        claim = asyncio.create_task(self._claim(record))
+        claim = asyncio.create_task(self.claim(record))
         self._urgent.add(_key(record))
         self._start(record, claim)
         return await asyncio.shield(claim) is not None
@@ -278,15 +287,15 @@ class DueWork(Generic[_T]):
             self._caught_up_ms = now_ms
         return due
 
-    async def _claim(self, record: Record[_T]) -> Record[_T] | None:
+    async def claim(self, record: Record[_T]) -> Record[_T] | None:
+        """Lease a record until its next due time is stored. Returns None if the record has changed."""
         if not self._leased:
             return record
-        lease_end_ms = self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
-        return await self._records.change(record, record.value, due_ms=lease_end_ms)
+        return await self._records.change(record, record.value, due_ms=lease_end_ms(self._clock.now_ms()))
 
     async def _work_on(self, due: Record[_T], claim: Awaitable[Record[_T] | None] | None = None) -> None:
         """Lease a record and run its step. `claim` is a lease request that is already under way."""
-        record = await (claim or self._claim(due))
+        record = await (claim or self.claim(due))
         unclaimed = due.document
         if record is None:
             return

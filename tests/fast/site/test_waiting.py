@@ -302,9 +302,10 @@ async def test_a_waiting_payer_does_not_wait_for_the_lease_of_a_dead_worker(monk
         await records.change(
             record, record.value, due_ms=platform.clock.now_ms() + int(limits.WORK_LEASE_S * 1000)
         )
-        assert 'id="waiting"' in (await platform.public.get(f"/r/{link}/pay")).text
-        await asyncio.sleep(4)
-        assert 'id="provider"' in (await platform.public.get(f"/r/{link}/pay")).text
+        page = asyncio.create_task(platform.public.get(f"/r/{link}/pay"))
+        await asyncio.sleep(limits.PAYER_TAKES_OVER_S - 0.5)
+        assert provider.pages == {}
+        assert 'id="provider"' in (await asyncio.wait_for(page, 1)).text
 
 
 async def test_a_payer_keeps_waiting_while_the_start_of_the_payment_is_undecided():

@@ -6,10 +6,14 @@ checkout), and ends as `PAID` or `CLOSED`. Each change is reported to the regist
 Each record has a due time (0: never), at which any process runs `_step`. A provider's webhook or a reaction
 (`reactions.py`) makes it due early. Steps can be repeated after a crash, because request and command ids are
 derived from the payment's id.
+
+Only the holder of the record's lease opens the checkout. The request that begins a payment holds the first
+lease, and hands the payment to the workers if the provider is busy. Other requests await the owner's result.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from copy import deepcopy
 from functools import partial
@@ -23,6 +27,7 @@ from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import OpenPayment
 from veltrix.domain.events.event import EventStatus
+from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import (
@@ -31,7 +36,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Outcome
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicRefund
 from veltrix.encoding.public_facts import public_registration
-from veltrix.jobs.due_work import DueWork, Retries, is_due_or_leased
+from veltrix.jobs.due_work import DueWork, Retries, is_due_or_leased, lease_end_ms, was_claimed_within
 from veltrix.jobs.stalls import WorkKind
 from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.observability.logging import get_logger
@@ -196,11 +201,28 @@ class OnlinePayments:
             payment.dates = {booked.id: 0 for booked in unpaid}
         is_lost = checkout is not None and existing is None  # the restored records are older than the log
         record_id = checkout.id if checkout and is_lost else payment_id(registration)
-        record = await self._create_record(organizer, record_id, registration, payment)
-        if not payment.dates:  # otherwise `_open` submits a command for each occurrence
-            command = OpenPayment(registration.id, record.id, record.value.in_test_mode)
-            await submit(command)  # if refused, `_open` deletes the record
-        return await self._expedite(record)
+        now_ms = self._ports.clock.now_ms()
+        record = self.records.new(
+            organizer, record_id, payment, now_ms, event=registration.event, due_ms=lease_end_ms(now_ms)
+        )
+        return await self._start(record, submit)
+
+    async def _start(self, record: Record[PaymentRecord], submit: Submit) -> Record[PaymentRecord]:
+        """Store a new payment under this request's lease, hold its registration, and open the checkout."""
+        needs_command = not record.value.dates  # otherwise `_open` submits a command for each occurrence
+        (is_owner,) = await self.records.add(record)
+        if not is_owner:  # the request is a retry
+            record = await self._latest(record)
+            if claimed := await self._claim_for_payer(record):
+                record, is_owner = claimed, True
+        try:
+            if needs_command:
+                await submit(OpenPayment(record.value.registration, record.id, record.value.in_test_mode))
+        except Problem:  # unless a retry succeeds, `_open` deletes the record
+            if is_owner:
+                await self._retry_later(record)
+            raise
+        return await (self._open_or_queue(record) if is_owner else self._expedite(record))
 
     async def set_return_url(self, record: Record[PaymentRecord], url: str) -> Record[PaymentRecord]:
         """Set the URL to which the payer is redirected after returning from the provider."""
@@ -213,36 +235,48 @@ class OnlinePayments:
         return record
 
     async def _expedite(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Advance the payment now, or leave it queued for `run` if the provider is busy."""
-        throttle = self._throttle(record.document.organizer)
-        if record.value.stage is not Stage.WAITING:
-            throttle.dequeue(record.id)
-            return await (
-                self.advance(record) if await self.is_outdated(record) else self.poll_for_visitor(record)
-            )
-        if throttle.is_queued(record.id) or throttle.is_crowded or throttle.wait_s > _MAX_WAIT_S:
-            throttle.enqueue(record.id)
-            return record
-        with throttle.direct_checkout():
+        """Advance the payment now, unless the provider is busy."""
+        if record.value.stage is Stage.WAITING:
+            return await self._await_checkout(record)
+        self._throttle(record.document.organizer).dequeue(record.id)
+        if await self.is_outdated(record):
             return await self.advance(record)
-
-    async def poll_for_visitor(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Advance the payment for a visitor, rate-limited. `looked_ms` shows whether it was polled."""
         return await self._requested_polls.poll(record)
 
-    async def resume(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Open a waiting payer's checkout if a backoff or a possibly dead worker's lease delays it."""
-        due_in_s = (record.document.due_ms - self._ports.clock.now_ms()) / 1000
-        is_stuck = _RETRY_DELAY_MS / 1000 < due_in_s < limits.WORK_LEASE_S - limits.PAYER_TAKES_OVER_S
-        return (
-            await self.poll_for_visitor(record)
-            if is_stuck and record.value.stage is Stage.WAITING
-            else record
-        )
+    async def _await_checkout(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        """Wait for the owner of a payment to open the checkout, or open it if there is no owner.
+
+        A waiting payer thus ends the backoff after an outage. A busy provider's queue is not bypassed.
+        """
+        for _ in range(round(limits.PAYER_TAKES_OVER_S / limits.PAYER_POLL_S) + 1):
+            if record.value.stage is not Stage.WAITING or self._is_provider_busy(record):
+                break
+            if claimed := await self._claim_for_payer(record):
+                return await self._open_or_queue(claimed)
+            await asyncio.sleep(limits.PAYER_POLL_S)
+            record = await self._latest(record)
+        return record
+
+    async def _claim_for_payer(self, record: Record[PaymentRecord]) -> Record[PaymentRecord] | None:
+        """Lease a waiting payment, unless its owner may still be alive. Workers wait much longer for that."""
+        has_owner = was_claimed_within(record, limits.PAYER_TAKES_OVER_S, self._ports.clock.now_ms())
+        return None if has_owner or record.value.stage is not Stage.WAITING else await self.work.claim(record)
+
+    async def _open_or_queue(self, leased: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        throttle = self._throttle(leased.document.organizer)
+        if self._is_provider_busy(leased):
+            throttle.enqueue(leased.id)
+            return await self._store(leased, leased.value, leased.document.created_ms + _RETRY_DELAY_MS)
+        with throttle.direct_checkout():
+            return await self.advance(leased)
+
+    def _is_provider_busy(self, record: Record[PaymentRecord]) -> bool:
+        throttle = self._throttle(record.document.organizer)
+        return throttle.is_crowded or throttle.wait_s > _MAX_WAIT_S
 
     async def check_on_return(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Poll for a returning payer. A rate-limited first poll jumps the queue: no webhook may come."""
-        record, now_ms = await self.poll_for_visitor(record), self._ports.clock.now_ms()
+        record, now_ms = await self._requested_polls.poll(record), self._ports.clock.now_ms()
         is_due = is_due_or_leased(record, now_ms)
         if record.value.stage is Stage.OPEN and not record.value.looked_ms and not is_due:
             record = await self._store(record, record.value, await self._front_of_queue_ms(now_ms) or now_ms)
@@ -266,17 +300,19 @@ class OnlinePayments:
             record, await self.purchases.load_registrations(payment)
         )
 
-    async def find_payable_checkout(
+    async def await_payable_checkout(
         self, organizer: str, registration: Registration
     ) -> Record[PaymentRecord] | None:
-        """Return the checkout that is open or being opened, if the registration's holder may still pay it."""
+        """Return the checkout that the holder may pay, after waiting a few seconds for it to open."""
         record = await self.find_open_checkout(organizer, registration)
         record = record or await self.records.get(organizer, payment_id(registration))  # not decided yet
+        record = record and await self._await_checkout(record)
         return None if record is None or await self.is_outdated(record) else record
 
     def wait_s(self, record: Record[PaymentRecord]) -> float:
-        """Queue a waiting payment, and return the estimated seconds until its checkout opens."""
-        if record.value.stage is not Stage.WAITING:
+        """Return the estimated seconds that a payment stays in the queue, of which a backoff is no part."""
+        is_queued = record.document.due_ms <= self._ports.clock.now_ms() + _RETRY_DELAY_MS
+        if record.value.stage is not Stage.WAITING or not is_queued:
             return 0.0
         return self._throttle(record.document.organizer).enqueue(record.id)
 
@@ -289,8 +325,11 @@ class OnlinePayments:
             return await self._latest(record)
         except Unavailable as error:
             _log.warning("payment_provider_unavailable", payment=record.id, error=str(error))
-            retry_ms = self._ports.clock.now_ms() + limits.PROVIDER_RETRY_S * 1000
-            return await self._store(record, record.value, retry_ms)
+            return await self._retry_later(record)
+
+    async def _retry_later(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        retry_ms = self._ports.clock.now_ms() + limits.PROVIDER_RETRY_S * 1000
+        return await self._store(record, record.value, retry_ms)
 
     async def _step(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
@@ -456,17 +495,16 @@ class OnlinePayments:
         """Work on payments that are due, until cancelled."""
         await self.work.run_overlapping()
 
-    async def _create_record(
-        self, organizer: str, record_id: str, registration: Registration, payment: PaymentRecord
-    ) -> Record[PaymentRecord]:
-        """Store and return the record of a new payment, before any other step."""
-        now_ms = self._ports.clock.now_ms()
-        due_ms = now_ms + _RETRY_DELAY_MS
-        record = self.records.new(
-            organizer, record_id, payment, now_ms, event=registration.event, due_ms=due_ms
-        )
-        (added,) = await self.records.add(record)
-        return record if added else await self.records.get(organizer, record.id) or record
+    async def _awaits_open_command(self, record: Record[PaymentRecord]) -> bool:
+        """Whether `OpenPayment` may still be accepted: it is recent, or processing has not reached it."""
+        deadline_ms = record.document.created_ms + _OPEN_COMMAND_TIMEOUT_MS
+        if self._ports.clock.now_ms() < deadline_ms:
+            return True
+        head = await self._ports.queries.head(partition_of(record.document.event))
+        if head is None or head.log_time_ms >= deadline_ms:
+            return False
+        _, end_offset = await self._ports.log.bounds(head.partition)
+        return head.next_offset < end_offset
 
     async def _open(
         self,
@@ -479,8 +517,7 @@ class OnlinePayments:
             return await self._close(record, record.value.problem)
         now_ms, held = self._ports.clock.now_ms(), await self.purchases.hold(record, registrations)
         if not held:
-            is_recent = now_ms < record.document.created_ms + _OPEN_COMMAND_TIMEOUT_MS
-            if held is None or (is_recent and not record.value.dates):
+            if held is None or (not record.value.dates and await self._awaits_open_command(record)):
                 return await self._store(record, record.value, now_ms + _RETRY_DELAY_MS)
             record = await self._close(record)
             if record.value.stage is Stage.CLOSED:  # the next attempt may reuse the id
@@ -505,8 +542,9 @@ class OnlinePayments:
         throttle = self._throttle(record.document.organizer)
         await throttle.acquire(Endpoint.CHECKOUT)
         throttle.dequeue(record.id)
-        if (latest := await self._latest(record)).value.stage is not Stage.WAITING:
-            return latest
+        latest = await self._latest(record)
+        if latest.value.stage is not Stage.WAITING or latest.document.due_ms > record.document.due_ms:
+            return latest  # another owner has claimed the payment
         try:
             checkout = await self.accounts.providers[payment.provider].open(account.credentials, request)
         except Rejected as error:
@@ -516,8 +554,9 @@ class OnlinePayments:
         payment.stage, payment.provider_id, payment.url = Stage.OPEN, checkout.id, checkout.url
         due_ms = next_poll_ms(record, held, self._ports.clock.now_ms())
         stored = await self._store(record, payment, due_ms)
-        was_only_claimed = stored.value == record.value  # a worker leased the record concurrently
-        return await self._store(stored, payment, due_ms) if was_only_claimed else stored
+        if stored.value == record.value:  # the lease was lost to a slow provider, but the checkout is good
+            return await self._store(stored, payment, due_ms)
+        return stored
 
     async def _build_checkout_request(
         self, record: Record[PaymentRecord], payment: PaymentRecord, registration: Registration

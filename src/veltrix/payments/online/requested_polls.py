@@ -11,7 +11,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from veltrix.domain import limits
-from veltrix.jobs.due_work import DueWork
+from veltrix.jobs.due_work import DueWork, was_claimed_within
 from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.payments.online.throttle import ProviderThrottle
 from veltrix.ports.system import Clock
@@ -42,7 +42,7 @@ class RequestedPolls:
 
     async def poll(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Return the payment's latest state, asking the provider if the rate limit allows it."""
-        if record.value.has_unread_webhook:
+        if record.value.has_unread_webhook and self._expects_worker(record):
             record = await self._await_worker(record)
             if record.value.stage is not Stage.OPEN:
                 return record
@@ -66,6 +66,12 @@ class RequestedPolls:
         finally:
             del pending[record.id]
             ended.set()
+
+    def _expects_worker(self, record: Record[PaymentRecord]) -> bool:
+        """Whether a worker is about to poll. After an outage, the worker has given up or backs off."""
+        now_ms = self._clock.now_ms()
+        is_due = record.document.due_ms <= now_ms
+        return is_due or was_claimed_within(record, sum(limits.CONFIRMATION_PAUSES_S), now_ms)
 
     async def _await_worker(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Wait briefly for the worker that a webhook has started, in this process or in another one."""

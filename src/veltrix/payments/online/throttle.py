@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager
 from enum import Enum, auto
-from itertools import count, takewhile
+from itertools import count, pairwise, takewhile
 from math import ceil
 from typing import Final, NamedTuple
 
@@ -126,9 +126,6 @@ class ProviderThrottle:
         finally:
             self._direct_checkouts -= 1
 
-    def is_queued(self, payment: str) -> bool:
-        return payment in self._queue
-
     def enqueue(self, payment: str) -> float:
         """Queue a payment unless it is already queued, and return its estimated wait in seconds."""
         if not self._queue:
@@ -153,14 +150,13 @@ class ProviderThrottle:
 
     def _estimate_wait_s(self, payments_ahead: int) -> float:
         """Estimate the wait from the provider's rate limit, or from the recently observed rate if that is
-        lower.
+        lower. The longest pause does not count, because it may have been an outage.
         """
         per_payment_s = 1 / (self.limit.buyers_per_s * self._share)
         if payments_ahead and len(self._dequeue_times_s) > _SAMPLES_MIN:
-            per_payment_s = max(
-                per_payment_s,
-                (self._clock.monotonic_s() - self._dequeue_times_s[0]) / len(self._dequeue_times_s),
-            )
+            times_s = (*self._dequeue_times_s, self._clock.monotonic_s())
+            pauses_s = [later - earlier for earlier, later in pairwise(times_s)]
+            per_payment_s = max(per_payment_s, (sum(pauses_s) - max(pauses_s)) / (len(pauses_s) - 1))
         return self._waiting_requests / self.requests_per_s + payments_ahead * per_payment_s
 
     @property

@@ -170,7 +170,7 @@ class Reservations:
             record := await self._payments.find_open_checkout(cached_event.event.organizer, order)
         ) is not None:
             was_open = record.value.stage is Stage.OPEN
-            payment = (await self._payments.advance(record)).value
+            payment = (await self._payments.advance(record) if was_open else record).value
             # `looked_ms` is when the status was last fetched. Without a fresh status, the order may be paid.
             is_unknown = was_open and payment.stage is Stage.OPEN and payment.looked_ms < check_started_ms
             if payment.stage is Stage.PAID or is_unknown:

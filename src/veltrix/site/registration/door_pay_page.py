@@ -62,7 +62,7 @@ class DoorPayPages:
     async def wait(self, request: HttpRequest) -> HttpResponse:
         """Wait until the provider has opened the payment."""
         access = await self._resolve_access(request)
-        record = await self._payments.find_payable_checkout(
+        record = await self._payments.await_payable_checkout(
             access.cached_event.event.organizer, access.registration
         )
         return self._pay_pages.forward_to_provider(request, record, _page_path(request))

@@ -66,7 +66,7 @@ class PayPages:
             return await self._registration_pages.page(request, access, problem=problem)
         return self.forward_to_provider(request, record, f"/r/{access.link}")
 
-    async def _find_open_payment(self, access: RegistrationAccess) -> Record[PaymentRecord] | None:
+    async def _await_open_payment(self, access: RegistrationAccess) -> Record[PaymentRecord] | None:
         """Return the open payment that this page's button started.
 
         If several dates were booked together and this one is paid, the payment belongs to the first unpaid
@@ -74,10 +74,10 @@ class PayPages:
         """
         organizer = access.cached_event.event.organizer
         payments = self._payments
-        if record := await payments.find_payable_checkout(organizer, access.registration):
+        if record := await payments.await_payable_checkout(organizer, access.registration):
             return record
         unpaid = await payments.purchases.registrations_to_pay(access.registration, all_dates=True)
-        return await payments.find_payable_checkout(organizer, unpaid[0])
+        return await payments.await_payable_checkout(organizer, unpaid[0])
 
     async def begin(
         self,
@@ -109,9 +109,7 @@ class PayPages:
         await self._pages.load_branding(
             request, access.cached_event.event.organizer, access.cached_event.event.id
         )
-        open_payment = await self._find_open_payment(access)
-        if open_payment is not None:
-            open_payment = await self._payments.resume(open_payment)
+        open_payment = await self._await_open_payment(access)
         return self.forward_to_provider(request, open_payment, f"/r/{access.link}")
 
     @html_page("GET", "/r/{link}/paid", "paidPage", Audience.CONTACT)

@@ -144,9 +144,20 @@ def test_wait_estimate_follows_queue_position_and_observed_rate():
     throttle.dequeue("pay_0")
     assert throttle.enqueue("pay_59") == pytest.approx(19, rel=0.1)
     assert throttle.wait_s == pytest.approx(60, rel=0.1)
-    assert throttle.is_queued("pay_99")
     throttle.forget_until(clock.now_ms())
-    assert (throttle.is_queued("pay_99"), throttle.wait_s) == (False, 0)
+    assert throttle.wait_s == 0
+
+
+def test_an_outage_does_not_count_as_the_slowness_of_the_provider():
+    clock = ManualClock()
+    throttle = ProviderThrottle(clock)
+    for number in range(40):
+        throttle.enqueue(f"pay_{number}")
+    clock.ms += 22_000
+    for number in range(10):
+        clock.ms += 100
+        throttle.dequeue(f"pay_{number}")
+    assert throttle.wait_s == pytest.approx(3, rel=0.2)
 
 
 async def test_queue_keeps_payments_that_are_not_due_yet(monkeypatch):
