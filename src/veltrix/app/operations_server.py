@@ -18,6 +18,8 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis, collect_diagnoses, is_ready
 from veltrix.observability.metrics import Metrics
+from veltrix.web import fallback_page
+from veltrix.web.outage_retries import WAITING_HEADER
 
 Headers = list[tuple[bytes, bytes]]
 PROBES: Final = ("/livez", "/readyz", "/metrics", "/hot-events")
@@ -83,8 +85,8 @@ class OperationsApp:
 
     def _respond(self, scope: Scope) -> tuple[int, bytes, Headers]:
         path = scope["path"]
-        if path not in PROBES and self._status.state is State.STARTING:  # clients retry
-            return _problem(503, "This process is starting.", [(b"retry-after", b"1")])
+        if path not in PROBES and self._status.state is State.STARTING:
+            return _starting_response(scope)
         if scope["method"] not in ("GET", "HEAD"):
             return _problem(405, "Only GET and HEAD are allowed.", [(b"allow", b"GET, HEAD")])
         if path == "/livez":
@@ -106,6 +108,21 @@ class OperationsApp:
 
 _JSON = (b"content-type", b"application/json")
 _TITLES = {404: "Not Found", 405: "Method Not Allowed", 503: "Service Unavailable"}
+
+
+def _starting_response(scope: Scope) -> tuple[int, bytes, Headers]:
+    """Ask the client to retry. A browser gets a page that does so by itself."""
+    request_headers = dict(scope["headers"])
+    headers = [(b"retry-after", b"1"), WAITING_HEADER]
+    if b"text/html" not in request_headers.get(b"accept", b""):
+        return _problem(503, "This process is starting.", headers)
+    policy = fallback_page.POLICY
+    if scope["method"] == "POST" and request_headers.get(b"sec-fetch-site") == b"same-origin":
+        policy = fallback_page.FORM_POLICY
+    else:
+        headers.append((b"refresh", b"1"))
+    headers += [(b"content-type", b"text/html"), (b"content-security-policy", policy.encode())]
+    return 503, fallback_page.html().encode(), headers
 
 
 def _json(document: object) -> bytes:

@@ -378,6 +378,8 @@ class Visitor:
         raise ErrorPage(f"{Step.LINE}: no decision")
 
     def _parse_reply(self, response: Response) -> Mapping[str, Any]:
+        if b"veltrix-waiting" in response.headers:
+            return {"status": response.status, "type": ":unavailable"}
         if b"json" not in response.headers.get(b"content-type", b""):
             raise ConnectionLost(f"{response.status} from a proxy")
         return self._note_decision(decompress(response.body, response.headers.get(b"content-encoding", b"")))

@@ -23,6 +23,7 @@ from veltrix.ops.cluster_files.credentials import (
     Tls,
 )
 from veltrix.ops.cluster_files.topology import SERVICES, Kind, Node, Topology
+from veltrix.web import fallback_page
 
 PARTITIONS: Final = 12
 OWNER: Final = "veltrix_owner"
@@ -35,6 +36,7 @@ TEMPLATES: Final = Environment(  # noqa: S701 - configuration files are not HTML
     trim_blocks=True,
     keep_trailing_newline=True,
 )
+TEMPLATES.globals["fallback_page"] = fallback_page
 _ROLES: Final[Mapping[Kind, str]] = {
     Kind.PROCESSING: "veltrix_processing",
     Kind.TICKER: "veltrix_processing",

@@ -178,6 +178,7 @@ async function pollDecision(known) {
         headers: { "Accept-Language": language, Prefer: "wait=10" },
       });
       seconds = Number(answer.headers.get("Retry-After"));
+      if (answer.headers.has("Veltrix-Waiting")) errors = 0;
       const body = await answer.json();
       if (isOutage(body)) errors = 0;
       if (answer.status === 202) {
@@ -239,7 +240,7 @@ function sendAgain(seconds, isBusy = false, isSoon = false) {
     setSending(false);
     return say("bad", settings.texts.gaveUp);
   }
-  say("plain", settings.texts[isBusy ? "busy" : "retrying"]);
+  say("plain", settings.texts[isBusy && !isSoon ? "busy" : "retrying"]);
   setTimeout(send, pause(seconds, retries));
 }
 
@@ -255,6 +256,7 @@ async function send() {
       },
       body: formBody({ language, locale: settings.locale }),
     });
+    if (answer.headers.has("Veltrix-Waiting")) return sendAgain(1, true, true);
     if (answer.headers.get("Content-Type").startsWith("text/event-stream")) return await watchLine(answer);
     const body = await answer.json();
     if (answer.status === 200) askBeforeWaitlist(body);

@@ -51,9 +51,10 @@ function watch() {
 
 // Has the server ask the provider again: an outage may have lost its webhook. The stream brings the result.
 async function checkPayment() {
-  for (let checks = 0; checks < PAYMENT_CHECKS_MAX; checks += 1) {
+  for (let checks = 0; checks < PAYMENT_CHECKS_MAX;) {
     await new Promise((resolve) => setTimeout(resolve, PAYMENT_CHECK_MS));
-    await fetch(page.dataset.path, { redirect: "manual" }).catch(() => {});
+    const answer = await fetch(page.dataset.path, { redirect: "manual" }).catch(() => null);
+    if (answer && answer.status !== 503) checks += 1; // an outage uses up no checks
   }
 }
 
