@@ -29,6 +29,7 @@ from veltrix.domain.commands import (
     RevealDraw,
 )
 from veltrix.domain.draws.protocol import round_time_ms
+from veltrix.domain.draws.readiness import readiness_command_id
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
@@ -175,6 +176,7 @@ class DrawWorker:
     async def _next_command(self, cached: CachedEvent, event: Event) -> Command:
         draw = event.draw
         if draw is None:
+            await self._wait_until_loaded(event)
             return CloseDraw()
         if draw.revealed_ms is not None:
             # This command also decides the next batch of drawn entries.
@@ -188,6 +190,15 @@ class DrawWorker:
         if draw.awaits_relay:
             return FixRound(await self._beacon.latest_round())
         return RevealDraw(cached.hashes.draw_secret(), await self._beacon.signature(draw.awaited_round))
+
+    async def _wait_until_loaded(self, event: Event) -> None:
+        """Wait until closing a large draw would not make its partition wait for the entries to load."""
+        view = await self._queries.event(event.id)
+        command = view and readiness_command_id(event, view.counters.listed_entries, self._clock.now_ms())
+        for _ in range(limits.DRAW_LOAD_CHECKS):
+            if not command or await self._queries.decision(command):
+                return
+            await asyncio.sleep(limits.DRAW_RETRY_S)
 
     async def _submit(self, cached: CachedEvent, command: Command) -> None:
         """Submit a command and wait for its decision.

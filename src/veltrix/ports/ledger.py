@@ -240,6 +240,13 @@ class Ledger(Protocol):
         """
         ...
 
+    async def large_events(self, partition: int) -> list[str]:
+        """Return the open or closed events that have numbered at least `LARGE_EVENT_TICKETS` tickets.
+
+        The result has the largest `LARGE_EVENTS_PRELOADED` events, the largest first.
+        """
+        ...
+
     async def commit(self, changes: Changes) -> None:
         """Commit a batch in one transaction, which first moves `next_offset` from old to new under the term.
 

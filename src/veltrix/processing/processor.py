@@ -46,6 +46,7 @@ from veltrix.processing.batch import (
     record_hash,
 )
 from veltrix.processing.loading import load_state
+from veltrix.processing.preloading import Preloader
 from veltrix.processing.relay import Relay
 from veltrix.processing.spans import Times, trace_batch
 from veltrix.processing.turns import Turns
@@ -96,6 +97,7 @@ class Processor:
     turns: Turns = field(default_factory=Turns)
     """The lock with which the partitions of this process take turns on small batches."""
     _read_task: asyncio.Task[None] | None = None
+    _preloader: Preloader | None = None
     _unknown_commit_offset: int = -1
     """The offset of the last commit whose outcome was unknown, or -1."""
 
@@ -108,6 +110,13 @@ class Processor:
 
     async def run(self) -> None:
         """Take the partition over, and decide until `stopping` is set or the grant is lost."""
+        try:
+            await self._decide_until_stopped()
+        finally:
+            if self._preloader is not None:
+                self._preloader.stop()
+
+    async def _decide_until_stopped(self) -> None:
         await self._take_over()
         if self.granted_s is not None:
             self.metrics.took_over(self.partition, self.clock.monotonic_s() - self.granted_s)
@@ -158,6 +167,7 @@ class Processor:
         finally:
             published.cancel()
             await asyncio.gather(published, return_exceptions=True)
+        large_events = await self.ledger.large_events(self.partition)
         self.state = PartitionState(
             self.partition,
             identity.generation,
@@ -166,6 +176,9 @@ class Processor:
             head.rules_version,
             head.next_seq,
         )
+        if self._preloader is not None:
+            self._preloader.stop()
+        self._preloader = Preloader(self.state, large_events, self.ledger, self.clock, self._append_continue)
         self.relay.resume(head)
         if self._should_log("partition_taken", head.next_offset):
             _log.info(
@@ -327,6 +340,8 @@ class Processor:
     async def _commit(self, entries: Sequence[Entry], quarantined: dict[int, str]) -> None:
         state = self._state()
         started_s = self.clock.monotonic_s()
+        if self._preloader is not None:
+            await self._preloader.give_way_to(entries)
         await load_state(state, entries, self.ledger, quarantined)
         loaded_s = self.clock.monotonic_s()
         outcome = decide_batch(state, entries, self.grant.term, quarantined)
@@ -385,13 +400,12 @@ class Processor:
         """
         sometimes("processor.continued")
         name = f"{self.partition}/{continuation.offset}"
+        command = command_id([continuation.organizer, "continue", continuation.event, "system", name])
+        await self._append_continue(command, continuation.organizer, continuation.event)
+
+    async def _append_continue(self, command: str, organizer: str, event: str) -> None:
+        now_ms = self.clock.now_ms()
         envelope = Envelope(
-            command_id([continuation.organizer, "continue", continuation.event, "system", name]),
-            continuation.organizer,
-            continuation.event,
-            ContinuePromotions(),
-            Actor.SYSTEM,
-            stamp_ms=self.clock.now_ms(),
-            fingerprint="",
+            command, organizer, event, ContinuePromotions(), Actor.SYSTEM, now_ms, fingerprint=""
         )
         await self.log.append(self.partition, Record(encode_command(envelope)))

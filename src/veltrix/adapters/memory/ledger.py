@@ -14,9 +14,10 @@ from dataclasses import replace
 from veltrix.adapters.memory.clock import WallClock
 from veltrix.adapters.memory.queries import MemoryQueries
 from veltrix.adapters.memory.tables import Partition
+from veltrix.domain import limits
 from veltrix.domain.commands import KIND_OF, ErasePerson
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.identifiers import first_offset
+from veltrix.domain.identifiers import first_offset, partition_of
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.outcomes import Decision, Outcome, split_keys
 from veltrix.domain.state import EventState, Person, Pool, RequiredKeys
@@ -113,6 +114,17 @@ class MemoryLedger(MemoryQueries):
             loaded.people[person] = self._person(person)
         loaded.fill_events()
         return loaded
+
+    async def large_events(self, partition: int) -> list[str]:
+        self._check_open()
+        by_size = sorted(
+            (-row.next_seat, event)
+            for event, row in self._tables.events.items()
+            if row.next_seat > limits.LARGE_EVENT_TICKETS
+            and row.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
+            and partition_of(event) == partition
+        )
+        return [event for _, event in by_size[: limits.LARGE_EVENTS_PRELOADED]]
 
     async def commit(self, changes: Changes) -> None:
         self._check_open()

@@ -77,6 +77,11 @@ WHERE $6 AND e.status IN ('open', 'closed') AND e.partition = $1 AND e.ends_ms <
 1. Holds past their deadline, whose full duration has also passed since their commit (`hold_ends_ms`).
 2. Holds with a later deadline whose event has ended. `ends_ms - 1` sorts them before the event's end.
 """
+_LARGE_EVENTS: Final = """
+SELECT e.id FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
+WHERE e.status IN ('open', 'closed') AND e.partition = $1 AND c.next_seat > $2
+ORDER BY c.next_seat DESC, e.id LIMIT $3
+"""
 _DUE: Final = f"""
 {_DUE_HOLDS}
 UNION ALL
@@ -189,7 +194,11 @@ class PostgresLedger(PostgresQueries):
 
     async def load(self, partition: int, needs: RequiredKeys) -> LoadedState:
         self._check_open()
-        return await self._postgres.read(lambda connection: load_batch(connection, needs))
+        return await load_batch(self._rows, needs)
+
+    async def large_events(self, partition: int) -> list[str]:
+        values = partition, limits.LARGE_EVENT_TICKETS, limits.LARGE_EVENTS_PRELOADED
+        return [event for (event,) in await self._rows(_LARGE_EVENTS, *values)]
 
     async def commit(self, changes: Changes) -> None:
         self._check_open()

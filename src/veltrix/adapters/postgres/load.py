@@ -7,11 +7,9 @@ by request, and entries are the registrations in a lottery draw.
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Final
 
-from veltrix.adapters.postgres.connections import Connection
 from veltrix.adapters.postgres.queries import SCAN_ROWS, TAKEN_SEATS
 from veltrix.adapters.postgres.rows import (
     DECISION_COLUMNS,
@@ -27,6 +25,9 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.domain.state import EventState, Person, Pool, RequiredKeys
 from veltrix.ports.ledger import ADDON_WAITING, LoadedState
+
+_Fetch = Callable[..., Awaitable[Sequence[Any]]]
+"""Runs one query under its own timeout. All pages of a large event together may take longer."""
 
 _EVENTS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
@@ -81,45 +82,45 @@ JOIN ledger.seats s ON s.event = w.event AND s.number = w.number
 _REGISTRATIONS: Final = "SELECT id, snapshot FROM ledger.registrations WHERE id = ANY ($1::text[])"
 
 
-async def load_batch(connection: Connection, needs: RequiredKeys) -> LoadedState:
+async def load_batch(fetch: _Fetch, needs: RequiredKeys) -> LoadedState:
     """Load the rows that `needs` lists, and add them to the state of their event if that is loaded too."""
     loaded = LoadedState()
     decided_command_ids = list(needs.commands)
     if needs.people:
-        decided_command_ids = await _load_people(connection, needs, loaded)
+        decided_command_ids = await _load_people(fetch, needs, loaded)
     if decided_command_ids:
-        for row in await connection.fetch(_DECIDED, decided_command_ids):
+        for row in await fetch(_DECIDED, decided_command_ids):
             decision = decision_of(tuple(row))
             loaded.decided[decision.command] = decision
     if needs.events:
-        await _load_events(connection, list(needs.events), loaded)
+        await _load_events(fetch, list(needs.events), loaded)
     if needs.slugs:
         loaded.slugs.update(dict.fromkeys(needs.slugs))
         organizers, slugs = zip(*needs.slugs, strict=True)
-        for organizer, slug, event in await connection.fetch(_SLUGS, organizers, slugs):
+        for organizer, slug, event in await fetch(_SLUGS, organizers, slugs):
             loaded.slugs[organizer, slug] = event
     if needs.seats:
         loaded.seat_owners.update(dict.fromkeys(needs.seats))
         events, numbers = zip(*needs.seats, strict=True)
-        for event, number, owner in await connection.fetch(_TICKETS, events, numbers):
+        for event, number, owner in await fetch(_TICKETS, events, numbers):
             loaded.seat_owners[event, number] = owner
     owners = {owner for owner in loaded.seat_owners.values() if owner is not None}
     registration_ids = needs.registrations | owners
     if registration_ids:
         loaded.registrations.update(dict.fromkeys(registration_ids))
-        for key, snapshot in await connection.fetch(_REGISTRATIONS, list(registration_ids)):
+        for key, snapshot in await fetch(_REGISTRATIONS, list(registration_ids)):
             loaded.registrations[key] = decode_registration(snapshot)
     loaded.fill_events()
     return loaded
 
 
-async def _load_events(connection: Connection, event_ids: list[str], loaded: LoadedState) -> None:
+async def _load_events(fetch: _Fetch, event_ids: list[str], loaded: LoadedState) -> None:
     """Load events with their pools, counters and waitlists."""
     loaded.events.update(dict.fromkeys(event_ids))
     pools: dict[str, dict[str, Pool]] = {event: {} for event in event_ids}
-    for event_id, key, capacity, taken in await connection.fetch(_POOLS, event_ids):
+    for event_id, key, capacity, taken in await fetch(_POOLS, event_ids):
         pools[event_id][key] = Pool(capacity, taken)
-    for row in await connection.fetch(_EVENTS, event_ids):
+    for row in await fetch(_EVENTS, event_ids):
         event = event_of(tuple(row))
         event_pools = pools[event.id]
         ordered = {key: event_pools[key] for key in pool_capacities(event.spec) if key in event_pools}
@@ -128,16 +129,16 @@ async def _load_events(connection: Connection, event_ids: list[str], loaded: Loa
         )  # columns next_seat and code_uses
         loaded.events[event.id] = state
         if event.spec.hall is not None:
-            state.load_occupancy(seat for seat, _ in await connection.fetch(TAKEN_SEATS, event.id))
+            state.load_occupancy(seat for seat, _ in await fetch(TAKEN_SEATS, event.id))
         # Always load the waitlist: its registrations remain after the organizer turns the waitlist off.
-        await _load_in_pages(connection, _WAITLIST_PAGE, -1, state, state.load_waitlisted)
-        await _load_in_pages(connection, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
+        await _load_in_pages(fetch, _WAITLIST_PAGE, -1, state, state.load_waitlisted)
+        await _load_in_pages(fetch, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
         if event.has_pending_draw:
-            await _load_in_pages(connection, _DRAW_ENTRIES_PAGE, -1, state, state.add_entries)
-        await _load_unpaid(connection, state)
+            await _load_in_pages(fetch, _DRAW_ENTRIES_PAGE, -1, state, state.add_entries)
+        await _load_unpaid(fetch, state)
 
 
-async def _load_unpaid(connection: Connection, state: EventState) -> None:
+async def _load_unpaid(fetch: _Fetch, state: EventState) -> None:
     """Rebuild the event's counts of unpaid tickets by origin (the buyer's network and mailbox).
 
     Unpaid registrations are mostly recent, so the scan starts at the newest and stops at the stored total.
@@ -145,14 +146,14 @@ async def _load_unpaid(connection: Connection, state: EventState) -> None:
     uncounted_tickets = state.counters.unpaid_tickets
     before_arrival = _MAX_ARRIVAL
     while uncounted_tickets and (
-        page := await connection.fetch(_NEWEST_ACTIVE_PAGE, state.event.id, before_arrival, SCAN_ROWS)
+        page := await fetch(_NEWEST_ACTIVE_PAGE, state.event.id, before_arrival, SCAN_ROWS)
     ):
         uncounted_tickets -= sum(state.count_unpaid(decode_registration(snapshot)) for _, snapshot in page)
         before_arrival = page[-1][0]
 
 
 async def _load_in_pages(
-    connection: Connection,
+    fetch: _Fetch,
     query: str,
     after: int | str,
     state: EventState,
@@ -162,15 +163,14 @@ async def _load_in_pages(
 
     `after` is the initial cursor, which must sort before every value of the query's first column.
     """
-    while page := await connection.fetch(query, state.event.id, after, SCAN_ROWS):
+    while page := await fetch(query, state.event.id, after, SCAN_ROWS):
         add_page([decode_registration(snapshot) for _, snapshot in page])
         if len(page) < SCAN_ROWS:
             return
         after = page[-1][0]
-        await asyncio.sleep(0)
 
 
-async def _load_people(connection: Connection, needs: RequiredKeys, loaded: LoadedState) -> list[str]:
+async def _load_people(fetch: _Fetch, needs: RequiredKeys, loaded: LoadedState) -> list[str]:
     """Count each person's active registrations and tickets into `loaded.people`.
 
     Return the ids in `needs.commands` that already have a decision, which the same query finds.
@@ -178,9 +178,7 @@ async def _load_people(connection: Connection, needs: RequiredKeys, loaded: Load
     counts = {key: Person() for key in needs.people}
     people = list({person for _, person in counts})
     decided_command_ids = []
-    for row_id, event, person, tickets in await connection.fetch(
-        _PEOPLE_AND_DECIDED, people, list(needs.commands)
-    ):
+    for row_id, event, person, tickets in await fetch(_PEOPLE_AND_DECIDED, people, list(needs.commands)):
         if event is None:
             decided_command_ids.append(row_id)
             continue

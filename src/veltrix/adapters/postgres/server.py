@@ -341,9 +341,13 @@ class Postgres:
         return link
 
     def _record_primary(self, link: Link) -> None:
-        """Remember the primary. If it is another one than before, log a failover."""
+        """Remember the primary. After a failover, end the calls that still wait for the former one."""
         if self._last_primary is not None and link.recency > self._recency:
             self._failovers += 1
+            self._generation += 1
+            self._idle.clear()
+            for former in list(self._links):
+                self._discard(former)
             _log.warning(
                 "failover: the primary is %s:%d, on time line %d", *link.address, link.recency.timeline
             )

@@ -107,6 +107,11 @@ WHERE ?6 AND e.status IN ('open', 'closed') AND e.partition = ?1 AND e.ends_ms <
 """
     for status in ("held", "confirmed")
 )
+_LARGE_EVENTS: Final = """
+SELECT e.id FROM events e JOIN counters c ON c.event = e.id
+WHERE e.status IN ('open', 'closed') AND e.partition = ?1 AND c.next_seat > ?2
+ORDER BY c.next_seat DESC, e.id LIMIT ?3
+"""
 _DUE: Final = f"""
 {_EXPIRED_HOLDS}
 UNION ALL
@@ -237,6 +242,10 @@ class SqliteLedger(SqliteQueries):
             except (sqlite3.Error, MemoryError) as error:
                 raise Unavailable(f"the ledger cannot be read: {error_text(error)}") from error
         return loaded
+
+    async def large_events(self, partition: int) -> list[str]:
+        values = partition, limits.LARGE_EVENT_TICKETS, limits.LARGE_EVENTS_PRELOADED
+        return [event for (event,) in self._snapshots.rows(_LARGE_EVENTS, values)]
 
     async def commit(self, changes: Changes) -> None:
         stored_events = self._committed_events

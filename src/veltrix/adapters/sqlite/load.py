@@ -14,7 +14,7 @@ from typing import Final
 
 from veltrix.adapters.sqlite.decision_index import by_commands_query, by_people_query
 from veltrix.adapters.sqlite.key_filters import LedgerKeyFilters
-from veltrix.adapters.sqlite.queries import SCAN_ROWS, TAKEN_SEATS, pools_of
+from veltrix.adapters.sqlite.queries import TAKEN_SEATS, pools_of
 from veltrix.adapters.sqlite.schema import (
     ACTIVE,
     DECISION_COLUMNS,
@@ -25,6 +25,7 @@ from veltrix.adapters.sqlite.schema import (
     event_of,
     registration_of,
 )
+from veltrix.domain import limits
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import EventState, Person, Pool, RequiredKeys
@@ -145,7 +146,7 @@ async def _load_unpaid(connection: sqlite3.Connection, state: EventState) -> Non
     before_arrival = _MAX_ARRIVAL
     while uncounted and (
         page := connection.execute(
-            _ACTIVE_NEWEST_FIRST, (state.event.id, before_arrival, SCAN_ROWS)
+            _ACTIVE_NEWEST_FIRST, (state.event.id, before_arrival, limits.LOAD_PAGE_ROWS)
         ).fetchall()
     ):
         uncounted -= sum(state.count_unpaid(registration_of(snapshot)) for _, snapshot in page)
@@ -164,9 +165,9 @@ async def _load_in_pages(
 
     `after` is the initial cursor, which must sort before every value of the query's first column.
     """
-    while page := connection.execute(query, (state.event.id, after, SCAN_ROWS)).fetchall():
+    while page := connection.execute(query, (state.event.id, after, limits.LOAD_PAGE_ROWS)).fetchall():
         add_page([registration_of(snapshot) for _, snapshot in page])
-        if len(page) < SCAN_ROWS:
+        if len(page) < limits.LOAD_PAGE_ROWS:
             return
         after = page[-1][0]
         await asyncio.sleep(0)

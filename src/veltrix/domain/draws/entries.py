@@ -34,13 +34,15 @@ class Entries:
     `next_turn` takes time that grows with the number of entries.
     """
 
-    __slots__ = ("_late", "_turn", "_turns", "_won", "listed", "mailboxes", "undecided")
+    __slots__ = ("_late", "_turn", "_turns", "_won", "listed", "mailboxes", "public_ids", "undecided")
 
     def __init__(self) -> None:
         self.mailboxes: set[str] = set()
         """The mailbox hashes of the listed entries."""
         self.undecided: set[str] = set()
         self.listed: dict[str, Entry] = {}
+        self.public_ids: dict[str, str] = {}
+        """The listed entries' public ids by registration id, so that no step of the draw hashes them all."""
         # The seats won so far, by pool key.
         self._won = Counter[str]()
         # A heap of the late entries, as (arrival number, registration id).
@@ -55,6 +57,10 @@ class Entries:
         if entry.listed:
             self.listed[registration_id] = entry
             self.mailboxes.add(entry.mailbox)
+            if before is None:
+                self.public_ids[registration_id] = protocol.entry_id(registration_id)
+        elif before is not None:
+            del self.public_ids[registration_id]
         if entry.outcome is protocol.EntryOutcome.WON and not (before and before.outcome):
             self._won.update(dict(entry.need or ()))
         if not is_undecided:
@@ -87,12 +93,10 @@ class Entries:
 
     def _drawn_turns(self, draw: DrawProgress) -> Iterator[Turn]:
         assert draw.secret is not None, "the order follows from the secret"
-        registration_ids = {
-            protocol.entry_id(registration_id): registration_id for registration_id in self.listed
-        }
+        registration_ids = {public: registration for registration, public in self.public_ids.items()}
         ranking = protocol.drawn_order(
             protocol.seed(draw.secret, draw.list_hash, draw.signature), registration_ids
         )
         # Redistribute the entries' arrival numbers by rank, so that the waitlist follows the drawn order.
         arrivals = sorted(entry.arrival for entry in self.listed.values())
-        return map(Turn, [registration_ids[entry] for entry in ranking], arrivals, range(1, len(ranking) + 1))
+        return map(Turn, (registration_ids[entry] for entry in ranking), arrivals, range(1, len(ranking) + 1))

@@ -6,12 +6,15 @@ format.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from msgspec import UnsetType
 
 from veltrix.domain.draws.model import DrawnPool, Entry
 from veltrix.domain.draws.protocol import Seats, entry_id, list_file, list_hash, removals_line, seats_line
+
+_PublicId = Callable[[str], str]
+"""Returns the `entry_id` of a registration id, perhaps from a cache."""
 
 
 def list_header(pools: Sequence[DrawnPool], removals: Mapping[str, int] | UnsetType) -> list[str]:
@@ -35,27 +38,31 @@ def seats_requested_by(entry: Entry, pools: Sequence[DrawnPool]) -> Seats:
     return tuple([need.get(pool.key, 0) for pool in pools])
 
 
-def list_lines(listed: Mapping[str, Entry], pools: Sequence[DrawnPool]) -> Iterator[str]:
+def list_lines(
+    listed: Mapping[str, Entry], pools: Sequence[DrawnPool], public_id: _PublicId = entry_id
+) -> Iterator[str]:
     """Yield a line for each entry in `listed`, which is keyed by registration id."""
+    endings_by_need = {}
     for registration_id, entry in listed.items():
-        yield (
-            seats_line(entry_id(registration_id), seats_requested_by(entry, pools))
-            if pools
-            else entry_id(registration_id)
-        )
+        if entry.need not in endings_by_need:
+            endings_by_need[entry.need] = seats_line("", seats_requested_by(entry, pools)) if pools else ""
+        yield public_id(registration_id) + endings_by_need[entry.need]
 
 
-def result_lines(listed: Mapping[str, Entry]) -> Iterator[str]:
+def result_lines(listed: Mapping[str, Entry], public_id: _PublicId = entry_id) -> Iterator[str]:
     return (
-        f"{entry_id(registration_id)} {entry.published_outcome}" for registration_id, entry in listed.items()
+        f"{public_id(registration_id)} {entry.published_outcome}" for registration_id, entry in listed.items()
     )
 
 
 def hash_of_list(
-    listed: Mapping[str, Entry], pools: Sequence[DrawnPool], removals: Mapping[str, int] | UnsetType
+    listed: Mapping[str, Entry],
+    pools: Sequence[DrawnPool],
+    removals: Mapping[str, int] | UnsetType,
+    public_id: _PublicId = entry_id,
 ) -> str:
-    return list_hash(list_file(list_lines(listed, pools), list_header(pools, removals)))
+    return list_hash(list_file(list_lines(listed, pools, public_id), list_header(pools, removals)))
 
 
-def hash_of_results(listed: Mapping[str, Entry]) -> str:
-    return list_hash(list_file(result_lines(listed)))
+def hash_of_results(listed: Mapping[str, Entry], public_id: _PublicId = entry_id) -> str:
+    return list_hash(list_file(result_lines(listed, public_id)))

@@ -177,6 +177,10 @@ class SimLedger:
         """Return the state that a batch needs."""
         return await self._read(lambda ledger: ledger.load(partition, needs))
 
+    async def large_events(self, partition: int) -> list[str]:
+        """Return the events to preload."""
+        return await self._read(lambda ledger: ledger.large_events(partition))
+
     async def commit(self, changes: Changes) -> None:
         """Commit a batch."""
         await self._write(lambda: self._ledger.commit(changes))

@@ -7,16 +7,18 @@ is the primary.
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
 
 import pytest
 
-from veltrix.adapters.postgres import Postgres, PostgresSettings, connections
-from veltrix.adapters.postgres.connections import Address, NotPrimary, Recency, find_primary
+from veltrix.adapters.postgres import Postgres, PostgresLedger, PostgresSettings, connections
+from veltrix.adapters.postgres.connections import Address, Link, NotPrimary, Recency, find_primary
 from veltrix.domain import limits
-from veltrix.ports.errors import Unavailable
+from veltrix.domain.state import RequiredKeys
+from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 SETTINGS = PostgresSettings(("silent:1", "standby:1"))
 SESSION_NAME = "probe"
@@ -116,3 +118,58 @@ async def test_burst_of_short_queries_reuses_connections_instead_of_filling_the_
     await asyncio.gather(*(pool.read(lambda _: asyncio.sleep(0)) for _ in range(8)))
     await pool.close()
     assert len(hosts.connected) <= 4
+
+
+class SlowConnection:
+    """A connection on which each query takes 4 s and finds nothing."""
+
+    def __init__(self) -> None:
+        self._closed = asyncio.Event()
+        self.terminate, self.is_closed = self._closed.set, self._closed.is_set
+
+    def is_in_transaction(self) -> bool:
+        return False
+
+    async def fetch(self, *_: object) -> list[Any]:
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._closed.wait(), 4)
+            raise ConnectionResetError
+        return []
+
+
+@pytest.fixture
+def primary(monkeypatch):
+    """The host that accepts connections, with its timeline."""
+    primary = SimpleNamespace(host="first", timeline=1)
+
+    async def open_link(settings, session, address):
+        return Link(SlowConnection(), address, Recency(1, primary.timeline))
+
+    async def require_primary(link, oldest):
+        if link.address[0] != primary.host:
+            raise ConnectionRefusedError
+
+    monkeypatch.setattr(connections, "open_link", open_link)
+    monkeypatch.setattr(connections, "require_primary", require_primary)
+    return primary
+
+
+async def test_calls_to_the_former_primary_end_together_when_a_new_one_is_found(primary):
+    pool = await Postgres.open(PostgresSettings(("first:1", "second:1")))
+    calls = asyncio.gather(
+        pool.read(SlowConnection.fetch), pool.write(SlowConnection.fetch), return_exceptions=True
+    )
+    await asyncio.sleep(1)
+    primary.host, primary.timeline = "second", 2
+    await pool.read(lambda _: asyncio.sleep(0))
+    assert [type(error) for error in await calls] == [Unavailable, OutcomeUnknown]
+    assert (pool.primary, pool.connections) == ("second:1", (1, 0))
+    await pool.close()
+
+
+@pytest.mark.usefixtures("primary")
+async def test_loading_an_event_may_take_longer_than_the_timeout_of_one_query():
+    pool = await Postgres.open(PostgresSettings(("first:1",)))
+    loaded = await PostgresLedger(pool).load(0, RequiredKeys(events={"evt_1"}))
+    assert loaded.events == {"evt_1": None}
+    await pool.close()

@@ -571,6 +571,21 @@ async def test_open_events_are_listed_by_their_end(ledger: AdapterUnderTest[Ledg
     assert await ledger.adapter.open_event_ids(limit=1) == [soon]
 
 
+async def test_large_events_are_the_running_events_with_the_most_tickets(
+    ledger: AdapterUnderTest[LedgerAdapter], monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.setattr(limits, "LARGE_EVENT_TICKETS", 2)
+    owner = await new_partition_owner(ledger.adapter)
+    events = {tickets: await owner.create(event_spec(9, slug=f"of-{tickets}")) for tickets in (1, 2, 3, 4)}
+    for tickets, event in events.items():
+        await owner.decide(*(owner.register(event) for _ in range(tickets)))
+    await owner.decide(owner.envelope(CancelEvent(), events[4]))
+    assert await ledger.adapter.large_events(0) == [events[3], events[2]]
+    assert await ledger.adapter.large_events(1) == []
+    monkeypatch.setattr(limits, "LARGE_EVENTS_PRELOADED", 1)
+    assert await ledger.adapter.large_events(0) == [events[3]]
+
+
 async def test_draw_resumes_from_the_ledger_after_each_takeover(
     ledger: AdapterUnderTest[LedgerAdapter], monkeypatch: pytest.MonkeyPatch
 ):

@@ -66,7 +66,7 @@ def close_draw(context: Context, body: CloseDraw) -> StepResult:
     # Later steps recognize a draw that proves its winners by its `pools`.
     pools = _drawn_pools(context.event_state) if event.spec.draw.proves_winners else ()
     removals = context.event_state.counters.removals if event.spec.draw.publishes_removals else UNSET
-    list_hash = hash_of_list(entries.listed, pools, removals)
+    list_hash = hash_of_list(entries.listed, pools, removals, entries.public_ids.__getitem__)
     progress = DrawProgress(
         closed_ms=context.now_ms,
         entries=len(entries.listed),
@@ -188,7 +188,8 @@ def _decide_next(context: Context, max_entries: int) -> StepResult:
             progress, finished_ms=context.now_ms, last_seated_place=event.counters.last_seated_place or None
         )
         if progress.pools:
-            finished = replace(finished, results_hash=hash_of_results(event.entries.listed))
+            results_hash = hash_of_results(event.entries.listed, event.entries.public_ids.__getitem__)
+            finished = replace(finished, results_hash=results_hash)
         return _record_progress(context, FactKind.DRAW_FINISHED, finished)
     before = event.registrations[turn.registration]
     assert before is not None and before.entry is not UNSET, "every undecided entry is loaded"
