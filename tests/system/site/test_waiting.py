@@ -65,3 +65,20 @@ async def test_a_payer_gets_the_ticket_although_the_webhook_was_lost(tmp_path):
             await records.change(record, record.value, due_ms=platform.clock.now_ms() + limits.DAY_MS)
             provider.pay_at(payment["url"])
             await tab.until(f"{HEADING}?.includes('You’re going')")
+
+
+async def test_a_long_outage_does_not_use_up_the_checks_of_a_payment(tmp_path):
+    """The first hundred checks fail, and follow each other without a pause."""
+    outage = """
+        let failures = 100;
+        const [realFetch, realTimeout] = [fetch, setTimeout];
+        fetch = async (...values) => failures-- > 0 ? { status: 503 } : realFetch(...values);
+        setTimeout = (action, ms) => realTimeout(action, failures > 0 ? 0 : ms);
+    """
+    async with online_shop() as (platform, _, event), served(platform) as url:
+        _, link = await create_held_order(platform, event)
+        await start_online_payment(platform, link)
+        with browser(tmp_path) as tab:
+            await tab.run_on_new_pages(outage)
+            await tab.open(f"{url}/r/{link}?done=paying")
+            await tab.until("failures < 0")
