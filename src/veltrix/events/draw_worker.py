@@ -28,8 +28,8 @@ from veltrix.domain.commands import (
     FixRound,
     RevealDraw,
 )
+from veltrix.domain.draw_readiness import readiness_command_id
 from veltrix.domain.draws.protocol import round_time_ms
-from veltrix.domain.draws.readiness import readiness_command_id
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id

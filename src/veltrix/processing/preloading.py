@@ -12,7 +12,7 @@ from contextlib import suppress
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope
-from veltrix.domain.draws.readiness import readiness_command_id
+from veltrix.domain.draw_readiness import readiness_command_id
 from veltrix.domain.state import PartitionState, RequiredKeys
 from veltrix.ports.errors import PortError
 from veltrix.ports.ledger import Ledger
