@@ -4,7 +4,7 @@
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help setup engines clients tools test-tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories released released-rules docs pictures provisioning format format-pages lock clean \
+.PHONY: help setup engines clients tools test-tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories season released released-rules docs pictures provisioning format format-pages lock clean \
 	lint lint-format lint-code lint-pages lint-texts lint-types lint-imports \
 	test-quick test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-outages test-e2e
 
@@ -171,6 +171,9 @@ mutants: $(DEV) ## plant every known bug, one at a time, and check that its own 
 
 stories: $(DEV) ## play random stories about money and check their laws (COUNT=200, JOBS=2; SEED=17: only that one; FAULT=restarts)
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.money_stories --jobs $(or $(JOBS),2) $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(FAULT),--fault $(FAULT))
+
+season: $(DEV) ## play six months of three organizers under faults (SEED=7: that season; COUNT=20: several; TRACE=1)
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.season $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(TRACE),--trace)
 
 released: engines ## write tests/released/NAME: what this version offers and stores (NAME=0.7.0)
 	@$(BIN)/python -m tests.support.released.write $(or $(NAME),$(error NAME is missing: make released NAME=0.7.0))

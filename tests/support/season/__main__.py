@@ -1,0 +1,41 @@
+"""`make season`: plays six months of three organizers under faults, and checks that nothing stays owed."""
+
+import argparse
+import gc
+import secrets
+import sys
+import time
+
+from tests.support.season.play import play
+from tests.support.season.programme import SEASON, SHORT_SEASON
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6), help="the first seed")
+    parser.add_argument("--count", type=int, default=1, help="how many seasons")
+    parser.add_argument("--short", action="store_true", help="play three weeks, as `make test` does")
+    parser.add_argument("--trace", action="store_true", help="print steps, faults, requests and logs")
+    options = parser.parse_args()
+    failed = []
+    for seed in range(options.seed, options.seed + options.count):
+        began_s = time.process_time()
+        try:
+            report = play(seed, SHORT_SEASON if options.short else SEASON, tracing=options.trace)
+        except Exception as error:
+            error.add_note(f"in the season of seed {seed}")
+            raise
+        gc.collect()
+        if options.trace:
+            sys.stdout.writelines(f"{line}\n" for line in report.lines)
+        sys.stdout.write(f"{report}\n{time.process_time() - began_s:.0f} s of CPU\n\n")
+        sys.stdout.flush()
+        if report.violations:
+            failed.append(seed)
+    sys.stdout.write(f"{options.count - len(failed)} of {options.count} seasons kept all laws.\n")
+    sys.stdout.writelines(f"To investigate: make season SEED={seed} TRACE=1\n" for seed in failed)
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,34 @@
+"""Shows that a season finds real defects: 1.0.0 forgets refunds and pass visits when it is restarted."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.clock import HANG_TIMEOUT_S
+from tests.support.cluster.releases import RELEASES, release_environment
+from tests.support.paths import ROOT
+
+SCHOOL_WITH_RESTARTS = """
+from tests.support.season.faults import Fault
+from tests.support.season.mutants import CLASSES, COURSE
+from tests.support.season.play import play
+
+for sale in (COURSE, CLASSES):
+    reports = (play(seed, [sale], {Fault("stop", ("registration",), (1,)): 1}) for seed in range(20))
+    print(next(report for report in reports if report.violations))
+"""
+
+
+@pytest.mark.slow
+def test_a_season_finds_the_refunds_and_visits_that_1_0_0_forgets(tmp_path):
+    report = subprocess.check_output(
+        [sys.executable, "-c", SCHOOL_WITH_RESTARTS],
+        cwd=ROOT,
+        env=os.environ | release_environment(RELEASES["1.0.0"], tmp_path),
+        text=True,
+        timeout=HANG_TIMEOUT_S,
+    )
+    assert "refund stays owed" in report, report
+    assert "pass visit stays owed" in report, report
