@@ -510,14 +510,8 @@ def drawn_place(registration: Registration) -> int:
     return (registration.entry.place or 0) if registration.entry else 0
 
 
-def result_delay_ms(fact: Fact) -> int:
-    """Return the delay for notifying an entry that the draw has waitlisted, which grows with its rank.
-
-    Mail is sent in order of due time, so spreading these notices out leaves room for other events' mail.
-    """
-    if fact.kind is not FactKind.REGISTRATION_WAITLISTED or fact.reason != DRAWN or fact.registration is None:
-        return 0
-    return drawn_place(fact.registration) * limits.DRAW_RESULT_GAP_MS
+def is_waitlisted_by_draw(fact: Fact) -> bool:
+    return fact.kind is FactKind.REGISTRATION_WAITLISTED and fact.reason == DRAWN
 
 
 def payment_request_ms(registration: Registration, held_ms: int) -> int:

@@ -1,8 +1,8 @@
 """The background job that mails invitations, reminders, and news of the event's change or cancellation.
 
 Invitations are numbered per event and stored in blocks. Each mail is queued as an admin action, which is a
-task for the notification service. Other mail has priority, so a step waits while the mail queue has a
-backlog. Each mail has an idempotency key, so neither a repeated step nor another job queues it twice.
+task for the notification service. A step waits until the previous step's mails have left. Each mail has an
+idempotency key, so neither a repeated step nor another job queues it twice.
 """
 
 from __future__ import annotations
@@ -146,7 +146,9 @@ class InvitationSender:
         block = await self._store.block_of(event.organizer, event.id, first) if first <= params.last else None
         if block is None or (closed_reason(event, self._clock.now_ms()) and not params.is_cancellation):
             return None
-        if wait_ms := await self._backlog.wait_ms(event.organizer, progress.last_action):
+        if wait_ms := await self._backlog.wait_ms(
+            event.organizer, NoticeKind.EVENT_INVITATION, progress.last_action
+        ):
             return self._clock.now_ms() + wait_ms
         due = await self._due_invitations(context, event, block, first)
         address_hashes = [

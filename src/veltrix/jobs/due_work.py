@@ -106,11 +106,13 @@ class Retries:
         self._entropy = entropy
         self._offer_ends_ms: dict[_Offer, int] = {}
 
-    async def due(self, records: RecordStore[_T], now_ms: int, limit: int) -> Sequence[Record[_T]]:
+    async def due(
+        self, records: RecordStore[_T], now_ms: int, limit: int, without: Sequence[str] = ()
+    ) -> Sequence[Record[_T]]:
         """Return the records that have been due longest, without those offered to other processes."""
         offers = {offer: end_ms for offer, end_ms in self._offer_ends_ms.items() if end_ms > now_ms}
         self._offer_ends_ms = offers
-        due = await records.due(now_ms, limit + len(offers))
+        due = await records.due(now_ms, limit + len(offers), without)
         return [record for record in due if _Offer(*_key(record), record.document.due_ms) not in offers][
             :limit
         ]

@@ -14,7 +14,8 @@ releases read: keep the stored names of fields, and give new fields a default.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
@@ -242,6 +243,8 @@ class JobRunner:
         self._wake = asyncio.Event()
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._claimed: dict[str, Record[Job]] = {}
+        self._served: deque[str] = deque(maxlen=limits.JOB_TURNS_MAX)
+        """The organizers who have had their turn in this round."""
         self._last_expiry_s = 0.0
         self._closing = False
 
@@ -432,12 +435,10 @@ class JobRunner:
         return limits.JOB_REQUESTS_AT_ONCE if idle else limits.JOB_REQUESTS_UNDER_LOAD
 
     async def _claim_due(self) -> None:
-        """Claim due jobs, the longest waiting first, up to this process's limit of concurrent jobs."""
+        """Claim due jobs, by organizer in turn, up to this process's limit of concurrent jobs."""
         if self._closing or len(self._tasks) >= limits.JOBS_AT_ONCE:
             return
-        for record in await self._retries.due(self.records, self._clock.now_ms(), _DUE_BATCH):
-            if len(self._tasks) >= limits.JOBS_AT_ONCE:
-                return
+        async for record in self._due_in_turn():
             if record.value.kind not in self.kinds:
                 continue
             job = deepcopy(record.value)
@@ -450,6 +451,24 @@ class JobRunner:
             if claimed is not None:
                 task = asyncio.create_task(self._run_steps(claimed), name=f"jobs/{job.kind}")
                 self._tasks[job.claim] = task
+
+    async def _due_in_turn(self) -> AsyncIterator[Record[Job]]:
+        """Yield due jobs while there is room: the oldest of an organizer who has not had a turn yet."""
+        now_ms = self._clock.now_ms()
+        due = list(await self._retries.due(self.records, now_ms, _DUE_BATCH))
+        may_hide_others = len(due) == _DUE_BATCH
+        for _ in range(len(due)):
+            if self._closing or len(self._tasks) >= limits.JOBS_AT_ONCE:
+                return
+            waiting = [record for record in due if record.document.organizer not in self._served]
+            if may_hide_others and not waiting:
+                waiting += await self._retries.due(self.records, now_ms, 1, list(self._served))
+            if not waiting:
+                self._served.clear()
+            record = (waiting or due)[0]
+            due = [other for other in due if other is not record]
+            self._served.append(record.document.organizer)
+            yield record
 
     def _require_runnable(self, record: Record[Job]) -> None:
         """Raise `Problem` if the job's next step should not run now.

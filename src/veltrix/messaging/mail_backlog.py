@@ -1,4 +1,4 @@
-"""Backpressure for jobs that send bulk mail, so that tickets and other urgent mail go first.
+"""Backpressure for jobs that send bulk mail, so that a job can be stopped until its mails have left.
 
 A job queues each batch as an admin action (a numbered task for the notification service), and asks
 `MailBacklog` before it queues the next. A target is the mail account or server that sends the mail, and its
@@ -16,8 +16,7 @@ from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.records.mail_accounts import MailAccountStore
 
-_OVERDUE_MS: Final = 1_000
-"""How long after its due time a mail counts as overdue, and how long a job then waits."""
+_POLL_MS: Final = 1_000
 
 
 class MailBacklog:
@@ -43,23 +42,16 @@ class MailBacklog:
         usage, _ = await deliveries.mail_usage(target)
         return budget.is_backlogged(usage, await deliveries.over_budget(target), now_ms)
 
-    async def wait_ms(self, organizer: str, last_action: int) -> int:
+    async def wait_ms(self, organizer: str, kind: str, last_action: int) -> int:
         """Return how long a job should wait before it checks again.
 
-        Return 0 if the admin action `last_action` is done, and no mail in the organizer's queue is overdue or
-        waiting for the budget.
+        Return 0 if the admin action `last_action` is done, and the organizer's mails of this kind have left.
         """
         # The progress holds the number of the last admin action that was executed.
         if (await self._notification.action_progress.progress()).seq < last_action:
-            return _OVERDUE_MS
+            return _POLL_MS
         target, budget = await self.route(organizer)
-        if budget and await self._notification.deliveries.over_budget(target):
-            return limits.MAIL_BUDGET_POLL_MS
-        since_ms = self._clock.now_ms() - _OVERDUE_MS
-        is_overdue = any(
-            backlog.target == target
-            and backlog.oldest_due_ms is not None
-            and backlog.oldest_due_ms < since_ms
-            for backlog in await self._notification.deliveries.backlog()
-        )
-        return _OVERDUE_MS if is_overdue else 0
+        if await self._notification.deliveries.has_backlog(target, organizer, kind, self._clock.now_ms()):
+            is_over_budget = budget and await self._notification.deliveries.over_budget(target)
+            return limits.MAIL_BUDGET_POLL_MS if is_over_budget else _POLL_MS
+        return 0

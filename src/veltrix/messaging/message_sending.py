@@ -2,8 +2,7 @@
 
 The job sends no mail itself, but queues numbered actions (`AdminAction`) for the notification service. For
 example, action 7 stores the encrypted text, and `Message.number` becomes 7. Action 8 then says "send text 7
-to these 20 people", action 9 names the next 40, and so on. Each batch waits while the mail queue has a
-backlog, so that other mail has priority.
+to these 20 people", action 9 names the next 40, and so on. Each batch waits until the previous one has left.
 
 A step may be repeated after a crash. Nobody gets a second mail, because the notification service keeps only
 one delivery record per message and recipient.
@@ -388,7 +387,7 @@ class MessageSender:
 
     async def _backlog_wait_ms(self, context: _Context) -> int:
         progress = context.progress
-        wait_ms = await self.backlog.wait_ms(context.organizer, progress.last_action)
+        wait_ms = await self.backlog.wait_ms(context.organizer, NoticeKind.MESSAGE, progress.last_action)
         if wait_ms and progress.portion:  # a slow mail server gets smaller batches
             progress.portion = max(progress.portion // 2, limits.MESSAGE_PORTION_MIN)
         return wait_ms

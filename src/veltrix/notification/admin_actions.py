@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 import msgspec
@@ -225,6 +225,8 @@ class AdminActionRunner:
         if action.kind is AdminActionKind.MESSAGE:
             return list(self._message_notices(action))
         if action.kind is AdminActionKind.DIRECT_MAIL:
+            # The mail is due at its creation time, which may come from a clock that is ahead.
+            action = replace(action, created_ms=min(action.created_ms, self.clock.now_ms()))
             return [notice_for_direct_mail(action, channel) for channel in self.mail_channels]
         if action.kind is AdminActionKind.WEBHOOK:
             change = msgspec.json.decode(action.payload, type=RecordChange)

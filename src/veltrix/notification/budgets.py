@@ -18,6 +18,7 @@ from veltrix.domain.mail.kinds import spec_of
 from veltrix.domain.mail.spec import Priority
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.channel import SendOutcome
+from veltrix.ports.notification.lanes import lane_of
 from veltrix.ports.notification.notices import EMAIL, ClaimedNotice, Notice, Result
 from veltrix.ports.system import Clock
 
@@ -36,8 +37,8 @@ class MailBudgets:
         """The target and the reservation time, for each mail in flight."""
         self._to_release: dict[str, list[int]] = {}
         """By target: the times of the reservations that the next `flush` releases."""
-        self._postponed: dict[tuple[str, Priority], tuple[int, int]] = {}
-        """By target and priority: the earliest due time of the recently postponed mails, and their number."""
+        self._postponed: dict[str, tuple[int, int]] = {}
+        """By lane: the earliest due time of the recently postponed mails, and their number."""
 
     async def reserve(self, claimed: Sequence[ClaimedNotice]) -> dict[str, int]:
         """Reserve budget for the mails that fit. Return the delay in ms of each other mail, by notice id."""
@@ -101,12 +102,12 @@ class MailBudgets:
         priority = _priority(notice)
         # Mails that were counted just now may turn out not to be sent.
         settled_usage = [entry for entry in usage if entry[0] <= now_ms - limits.MAIL_BUDGET_MARGIN_MS]
-        queue = notice.target, priority
-        first_due_ms, mails_ahead = self._postponed.get(queue, (0, 0))
+        lane = lane_of(notice)
+        first_due_ms, mails_ahead = self._postponed.get(lane, (0, 0))
         if first_due_ms <= now_ms:
             first_due_ms = now_ms + limits.MAIL_BUDGET_MARGIN_MS
             mails_ahead = 0
-        self._postponed[queue] = first_due_ms, mails_ahead + 1
+        self._postponed[lane] = first_due_ms, mails_ahead + 1
         due_ms = max(first_due_ms, budget.due_ms(settled_usage, priority, now_ms, mails_ahead))
         return min(due_ms - now_ms, limits.MAIL_BUDGET_WAIT_MAX_MS) + priority * _PRIORITY_GAP_MS
 

@@ -305,7 +305,7 @@ class Dispatcher:
         for claim in await self._reserve_budget(await self._requeue_early_mails(claimed)):
             if await is_overtaken(self.notices, claim):
                 self._finish_with_status(
-                    claim, NoticeStatus.SUPPRESSED, "a later mail was sent while it was held"
+                    claim, NoticeStatus.SUPPRESSED, "a later mail was sent while it waited"
                 )
             elif self._can_send(claim):
                 by_channel.setdefault(claim.notice.channel, []).append(claim)

@@ -36,6 +36,7 @@ from veltrix.domain.notices import (
     is_combinable,
     is_receipt,
     is_waitlist_offer,
+    is_waitlisted_by_draw,
 )
 from veltrix.domain.orders.registration import (
     ACTIVE,
@@ -64,6 +65,13 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
+_SCHEDULE_KINDS = (
+    NoticeKind.EVENT_CHANGED,
+    NoticeKind.DAY_MOVED,
+    NoticeKind.SLOT_MOVED,
+    NoticeKind.DRAW_MOVED,
+)
+"""Announcements of a new time or place, which are of no use to somebody who has left meanwhile."""
 _KINDS = frozenset(NoticeKind)
 _NEW_REGISTRATION_FACTS = frozenset(
     {
@@ -123,16 +131,15 @@ class RecentFacts:
     def __init__(self, max_size: int = limits.NOTICE_RECENT_MAX) -> None:
         self._max_size = max_size
         # An OrderedDict, because a plain dict scans past deleted slots to find its oldest entry.
-        self._cache: OrderedDict[str, tuple[NumberedFact, Registration | None]] = OrderedDict()
+        self._cache: OrderedDict[str, NumberedFact] = OrderedDict()
 
-    def put(self, notice: str, numbered: NumberedFact, registration: Registration | None) -> None:
-        """Cache a notice's fact and registration. The registration is None for webhooks."""
+    def put(self, notice: str, numbered: NumberedFact) -> None:
         if len(self._cache) >= self._max_size:
             self._cache.popitem(last=False)
-        self._cache[notice] = (numbered, registration)
+        self._cache[notice] = numbered
 
-    def take(self, notice: str) -> tuple[NumberedFact, Registration | None] | None:
-        """Remove and return a notice's cached fact and registration, if any."""
+    def take(self, notice: str) -> NumberedFact | None:
+        """Remove and return a notice's cached fact, if any."""
         return self._cache.pop(notice, None)
 
 
@@ -221,7 +228,7 @@ class NoticeDataLoader:
 
         A problem with one notice does not delay the others. Storage errors propagate.
         """
-        facts = await self._facts([item.notice for item in claimed])
+        facts = await self.facts([item.notice for item in claimed])
         encrypted = [await self._load_encrypted(item.notice, facts) for item in claimed]
         await self._drop_withheld([item.notice for item in claimed], encrypted)
         key_ids = {item.payload.key_id for item in encrypted if isinstance(item, _EncryptedNoticeData)}
@@ -315,10 +322,6 @@ class NoticeDataLoader:
             if registration is not None and any(ticket.box is None for ticket in registration.tickets()):
                 data.earlier_registration = registration
 
-    async def facts(self, notices: Sequence[Notice]) -> dict[str, NumberedFact]:
-        """Return the notices' facts by notice id, omitting facts that cannot be read."""
-        return {notice: numbered for notice, (numbered, _) in (await self._facts(notices)).items()}
-
     async def _find_reencrypted_payloads(
         self, notice: Notice, data: _EncryptedNoticeData, keys: dict[str, bytes]
     ) -> _EncryptedNoticeData:
@@ -335,8 +338,9 @@ class NoticeDataLoader:
         keys |= await self.vault.keys([payload.key_id for payload in successors.values()])
         return replace(data, reencrypted_payloads=successors)
 
-    async def _facts(self, notices: Sequence[Notice]) -> dict[str, tuple[NumberedFact, Registration | None]]:
-        facts: dict[str, tuple[NumberedFact, Registration | None]] = {}
+    async def facts(self, notices: Sequence[Notice]) -> dict[str, NumberedFact]:
+        """Return the notices' facts by notice id, omitting facts that cannot be read."""
+        facts: dict[str, NumberedFact] = {}
         missing: list[Notice] = []
         for notice in notices:
             cached = self.recent.take(notice.id)
@@ -352,7 +356,7 @@ class NoticeDataLoader:
             partition, seq = positions[notice.id]
             numbered = None if partition is None else by_position.get((partition, seq))
             if numbered is not None:
-                facts[notice.id] = (numbered, None)
+                facts[notice.id] = numbered
         return facts
 
     async def _read_facts(self, positions: set[tuple[int, int]]) -> dict[tuple[int, int], NumberedFact]:
@@ -373,9 +377,9 @@ class NoticeDataLoader:
         return facts
 
     async def _load_encrypted(
-        self, notice: Notice, facts: dict[str, tuple[NumberedFact, Registration | None]]
+        self, notice: Notice, facts: dict[str, NumberedFact]
     ) -> _EncryptedNoticeData | NoMessage:
-        numbered, registration = facts.get(notice.id, (None, None))
+        numbered = facts.get(notice.id)
         if spec_of(notice.kind).source is Source.ADMIN_ACTION:
             numbered = await self._stand_in_fact(notice)
         if numbered is None:
@@ -387,12 +391,11 @@ class NoticeDataLoader:
             return await self._for_previous_holder(notice, numbered, buyers)
         if kind is NoticeKind.TRANSFERRED_EVENT_CANCELLED:
             return await self._for_payer_of_cancelled_event(notice, numbered)
-        if registration is None:
-            is_delayed = notice.is_delayed_request or notice.is_delayed_result
-            if kind.spec.source is not Source.FACT or is_delayed or numbered.fact.registration is None:
-                registration = await self.queries.registration(notice.registration)
-            else:
-                registration = registration_for(numbered.fact, kind)
+        is_late = notice.is_delayed_request or is_waitlisted_by_draw(numbered.fact)
+        if kind.spec.source is not Source.FACT or is_late or numbered.fact.registration is None:
+            registration = await self.queries.registration(notice.registration)
+        else:
+            registration = registration_for(numbered.fact, kind)
         if registration is None:
             return _retry_later(f"registration {notice.registration} cannot be read")
         payload = payload_for(registration, notice.key_id)
@@ -683,7 +686,7 @@ def _why_not_sent(
 ) -> str:
     if notice.is_delayed_request:
         return _why_no_payment_request(numbered.fact, registration, event, now_ms)
-    if notice.is_delayed_result:
+    if is_waitlisted_by_draw(numbered.fact):
         is_waiting = registration.status is RegistrationStatus.WAITLISTED
         return (
             ""
@@ -699,7 +702,7 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
     """Return why the notice is no longer needed, or an empty string if it should be sent."""
     if registration.status is RegistrationStatus.UNVERIFIED and kind is not NoticeKind.UNVERIFIED:
         return "they have not confirmed their address"
-    if kind is NoticeKind.DRAW_MOVED and registration.status is not RegistrationStatus.ENTERED:
+    if kind in _SCHEDULE_KINDS and registration.status not in kind.spec.audience:
         return f"the registration is {registration.status}"
     repeats_status = numbered.fact.reason == ADDRESS_CORRECTED and kind is not NoticeKind.INVOICE
     if (kind is NoticeKind.EXPIRED or repeats_status) and _cancelled_before(event, numbered):

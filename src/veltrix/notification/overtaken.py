@@ -1,47 +1,53 @@
-"""Detects mails that became outdated while they were held back for an operator's decision.
+"""Detects mails that became outdated while they waited for a retry, the budget or an operator's decision.
 
-Such a mail is "overtaken" if its recipient has since been sent a newer mail on the same topic.
+Such a mail is "overtaken" if its recipient has since been sent a newer mail that supersedes it.
 """
 
 from __future__ import annotations
 
-from veltrix.domain.mail.kinds import spec_of
-from veltrix.domain.mail.spec import Topic
+from veltrix.domain.mail.kinds import NoticeKind, spec_of
+from veltrix.domain.mail.spec import Source, Topic
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.ports.notification.notices import (
     HELD,
     HELD_UNKNOWN,
     ClaimedNotice,
-    Notice,
     Notices,
     NoticeStatus,
 )
 
 
 async def is_overtaken(notices: Notices, claimed: ClaimedNotice) -> bool:
-    """Return whether the notice was held, and a newer notice on the same topic has been delivered."""
+    """Return whether the mail has waited, and a newer mail that supersedes it has been delivered."""
     notice = claimed.notice
-    # Releasing a held notice increments its fencing token, so a token of 1 means that it was never held.
+    # Each claim and each release increments the fencing token, so a token of 1 means that neither preceded.
     if claimed.fence <= 1 or notice.to_endpoint or not notice.registration:
         return False
-    if spec_of(notice.kind).topic is Topic.DAY_OR_SLOT:
-        return False
     history = await notices.of_registration(notice.registration)
-    was_held = any(other.id == notice.id and detail in (HELD, HELD_UNKNOWN) for other, *_, detail in history)
-    return was_held and any(
-        status is NoticeStatus.ACCEPTED
-        and other.created_ms > notice.created_ms
-        and _topic(other) == _topic(notice)
+    # The detail says why the mail has waited. A mail that is sent again on request has none.
+    reason = next(detail for other, *_, detail in history if other.id == notice.id)
+    was_held = reason in (HELD, HELD_UNKNOWN)
+    return bool(reason) and any(
+        _contradicts(other.kind, notice.kind) or (was_held and _has_same_topic(other.kind, notice.kind))
         for other, status, *_ in history
+        if status is NoticeStatus.ACCEPTED
+        and other.created_ms > notice.created_ms
+        and (other.recipient, other.channel) == (notice.recipient, notice.channel)
     )
 
 
-def _topic(notice: Notice) -> tuple[str, str, str]:
-    """Return the key shared by notices that supersede each other: recipient, channel and kind.
+def _contradicts(later_kind: str, earlier_kind: str) -> bool:
+    """Return whether the later mail has ended the tickets, or the status, that the earlier mail shows."""
+    later, earlier = spec_of(later_kind), spec_of(earlier_kind)
+    if later.ends_participation or later_kind == NoticeKind.EVENT_CANCELLED:
+        return earlier.layout.ended is False
+    # A confirmation's tickets stay valid while an addition to the order awaits its payment.
+    is_provisional = earlier.status not in (None, RegistrationStatus.CONFIRMED)
+    return is_provisional and later.source is Source.FACT and later.status not in (None, earlier.status)
 
-    All notices about the state of the registration share one topic, so their kind is left empty.
-    """
-    return (
-        notice.recipient,
-        notice.channel,
-        "" if spec_of(notice.kind).topic is Topic.REGISTRATION else notice.kind,
-    )
+
+def _has_same_topic(later_kind: str, earlier_kind: str) -> bool:
+    topic = spec_of(earlier_kind).topic
+    if topic is Topic.SAME_KIND:
+        return later_kind == earlier_kind
+    return topic is spec_of(later_kind).topic is Topic.REGISTRATION

@@ -33,7 +33,6 @@ from veltrix.domain.notices import (
     payment_reminder_ms,
     payment_request_ms,
     person_erased_by,
-    result_delay_ms,
     thread_of,
 )
 from veltrix.domain.orders.registration import Registration
@@ -113,7 +112,7 @@ class NoticeMaker:
             expires_ms=expires_ms(fact),
             thread=_thread(registration, addressee.key_id),
         )
-        self.recent.put(notice.id, numbered, registration)
+        self.recent.put(notice.id, numbered)
         return notice
 
     def delay(self, notice: Notice, due_ms: int) -> None:
@@ -181,7 +180,7 @@ class NoticeMaker:
                 trace=numbered.trace,
                 ordered=endpoint.ordered,
             )
-            self.recent.put(notice.id, numbered, None)
+            self.recent.put(notice.id, numbered)
             yield notice
 
     def _created_ms(self, numbered: NumberedFact) -> int:
@@ -466,9 +465,6 @@ class Planner:
                         self.maker.delay(
                             notice, payment_request_ms(people[0].registration, notice.created_ms)
                         )
-            elif delay_ms := result_delay_ms(fact):
-                for notice in notices:
-                    self.maker.delay(notice, notice.created_ms + delay_ms)
             planned.notices += notices
         registration = fact.registration
         # A booking of several dates sends one payment request for all. Its reservations therefore have no

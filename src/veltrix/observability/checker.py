@@ -15,6 +15,7 @@ from typing import Final, Protocol
 from veltrix.domain import limits
 from veltrix.domain.events.programme import is_slot_key
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.rules_versions import Since
 from veltrix.observability.logging import get_logger
@@ -190,9 +191,7 @@ class Checker:
                 seqs = {
                     notice.seq
                     for notice, *_ in notices
-                    if notice.partition == numbered.partition
-                    or notice.is_delayed_request
-                    or notice.is_delayed_result
+                    if notice.fact_partition == numbered.partition and notice.kind != NoticeKind.PAYMENT_DUE
                 }
                 missing = numbered.seq not in seqs and await self._was_decided_by_newest_rules(numbered)
                 self._report(

@@ -83,8 +83,8 @@ class Documents(Protocol):
         """Return the newest document for each `about` value that has one."""
         ...
 
-    async def due(self, kind: str, now_ms: int, limit: int) -> list[Document]:
-        """Return the due documents of a kind across all organizers, longest overdue first."""
+    async def due(self, kind: str, now_ms: int, limit: int, without: Sequence[str] = ()) -> list[Document]:
+        """Return the due documents of a kind, longest overdue first. `without` are organizers to omit."""
         ...
 
     async def next_due(self, kinds: Sequence[str]) -> dict[str, int]:

@@ -188,9 +188,10 @@ class RecordStore(Generic[T]):
             records += map(self._decrypt, await self._documents.latest(organizer, self.kind, page))
         return records
 
-    async def due(self, now_ms: int, limit: int) -> Sequence[Record[T]]:
-        """Return the due records of all organizers, the longest overdue first."""
-        return [self._decrypt(document) for document in await self._documents.due(self.kind, now_ms, limit)]
+    async def due(self, now_ms: int, limit: int, without: Sequence[str] = ()) -> Sequence[Record[T]]:
+        """Return the due records of all organizers but those in `without`, the longest overdue first."""
+        documents = await self._documents.due(self.kind, now_ms, limit, without)
+        return [self._decrypt(document) for document in documents]
 
     async def remove(self, organizer: str, record_id: str) -> bool:
         """Delete a record; False if there is none."""

@@ -4,5 +4,6 @@ The tests are imported from a shared suite. Cases that need no external server r
 tests/system.
 """
 
+from tests.support.conformance.suites.lanes import *  # noqa: F403 - pytest collects the tests from here
 from tests.support.conformance.suites.mail_order import *  # noqa: F403 - pytest collects the tests from here
 from tests.support.conformance.suites.notices import *  # noqa: F403 - pytest collects the tests from here

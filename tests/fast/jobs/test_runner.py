@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+from dataclasses import replace
 
 import msgspec
 import pytest
@@ -329,3 +330,32 @@ async def test_a_job_finishes_whichever_write_loses_its_answer(write_number, is_
         job = (await jobs.wait_for(record, wait_s=300)).value
     assert next(writes) > write_number
     assert (job.status, job.done, job.stopping) == (JobStatus.DONE, 3, False)
+
+
+async def test_organizers_take_turns_however_many_jobs_one_has_queued():
+    started: list[str] = []
+
+    async def step(context):
+        started.append(context.organizer)
+        await asyncio.sleep(1)
+
+    async with running_platform(deciding=False) as platform:
+        base = platform.service.foundation
+        ports = base.ports
+        runner = JobRunner(
+            ports.documents,
+            ports.clock,
+            ports.entropy,
+            base.signer,
+            base.submitter.gateway,
+            base.stores.retries,
+            base.meters,
+        )
+        runner.register(kind := job_kind_with_step(step))
+        for due_ms, organizer in enumerate("a" * 70 + "bbbccc", 1):
+            await runner.start(replace(API_KEY, organizer=organizer), kind, Params(), due_ms=due_ms)
+        running = asyncio.create_task(runner.run())
+        await asyncio.sleep(10)
+        running.cancel()
+        await runner.close()
+    assert "".join(started[:11]) == "abcabcabcaa"

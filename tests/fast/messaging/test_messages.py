@@ -12,11 +12,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.clock import wall_clock
+from tests.support.conformance.notice_examples import mails
 from tests.support.messaging.harness import MESSAGE_TEXTS, SEND_NOW, MessageHarness, message_harness
 from tests.support.platform import running_platform
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobRunner
 from veltrix.ports.errors import Unavailable
+from veltrix.ports.notification.notices import PlannedNotices
 
 pytestmark = pytest.mark.usefixtures("frequent_polls")
 
@@ -54,6 +56,15 @@ async def test_message_to_the_waitlist_reaches_each_waiting_person_once():
             "unsent": 0,
         }
         assert (result["message"]["status"], result["message"]["people"]) == ("sent", 1)
+
+
+async def test_message_is_queued_while_another_organizers_mails_are_overdue():
+    """The two queued actions are the text and the first batch."""
+    async with message_harness(sending=False) as harness:
+        await harness.register("Ada")
+        await harness.platform.notices.record(0, 0, 0, PlannedNotices(mails("other", "message", 3)))
+        await harness.create_message(send=SEND_NOW)
+        await harness.until(lambda: _has_queued_actions(harness, 2))
 
 
 async def test_recipients_are_selected_at_send_time(monkeypatch):

@@ -141,7 +141,7 @@ async def test_the_receipt_has_entry_id_and_commitment():
     ("payment", "expected_text"),
     [(None, "Ticket code"), (PAY_ONLINE, "Please pay"), (PAY_BY_TRANSFER, IBAN_START)],
 )
-async def test_winner_mail_goes_first_and_waitlist_results_are_delayed(payment, expected_text):
+async def test_winner_mail_and_other_tickets_go_before_waitlist_results(payment, expected_text):
     harness, event_id = await create_draw(payment=payment)
     other_event = await harness.event(event_spec(slug="other"))
     for name in ("Ada", "Bob", "Cy"):
@@ -149,17 +149,15 @@ async def test_winner_mail_goes_first_and_waitlist_results_are_delayed(payment, 
     await new_mails(harness)
     await run_draw(harness, event_id)
     await harness.register(other_event, "Eve")
-    won, other = await new_mails(harness)
+    won, other, second, third = await new_mails(harness)
     assert "You won the draw" in won and "place 1 of 3" in won and expected_text in won
     assert ("next in line" in " ".join(won.split())) is (payment is not None)
     assert "You are registered" in other
-    harness.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
-    second, third = await new_mails(harness)
     assert "place 2 of 3" in second and "place 3 of 3" in third and "waitlist" in third
     assert await new_mails(harness) == []
 
 
-async def test_delayed_waitlist_result_is_dropped_after_a_promotion():
+async def test_unsent_waitlist_result_is_dropped_after_a_promotion():
     harness, event_id = await create_draw()
     for name in ("Ada", "Bob"):
         await enter_and_verify(harness, event_id, name)
@@ -227,7 +225,6 @@ async def test_results_say_that_the_beacon_was_given_up():
     harness.clock.ms += 2 * limits.BEACON_GIVE_UP_AFTER_MS
     await harness.submit(GiveUpBeacon(), event_id)
     await run_draw(harness, event_id)
-    harness.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
     mails = [" ".join(mail.split()) for mail in await new_mails(harness)]
     assert len(mails) == 3 and sum("gave up waiting" in mail for mail in mails) == 2
     assert sum("too few tickets were left" in mail for mail in mails) == 1

@@ -14,9 +14,9 @@ def test_full_cache_evicts_the_oldest_entry():
     recent = RecentFacts(max_size=3)
     fact: Any = object()
     for notice_id in ("one", "two", "three"):
-        recent.put(notice_id, fact, None)
-    assert recent.take("one") == (fact, None)
-    recent.put("four", fact, None)
-    recent.put("five", fact, None)
+        recent.put(notice_id, fact)
+    assert recent.take("one") == fact
+    recent.put("four", fact)
+    recent.put("five", fact)
     kept = [notice_id for notice_id in ("one", "two", "three", "four", "five") if recent.take(notice_id)]
     assert kept == ["three", "four", "five"]

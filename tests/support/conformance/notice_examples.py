@@ -5,6 +5,8 @@ A notice reports a fact: a change in the ledger, identified by its partition and
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notices import (
@@ -40,6 +42,14 @@ def notice(seq: int, recipient: str = "anna", created_ms: int = 100, event: str 
         created_ms=created_ms,
         trace="trace",
     )
+
+
+def mails(organizer: str, kind: str, count: int, created_ms: int = 100) -> list[Notice]:
+    """Return an organizer's mails of one kind, each to another person."""
+    return [
+        replace(notice(seq, f"{organizer}-{kind}-{seq}", created_ms), organizer=organizer, kind=kind)
+        for seq in range(1, count + 1)
+    ]
 
 
 def attempt_result(

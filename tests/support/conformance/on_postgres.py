@@ -39,7 +39,8 @@ DELETE FROM ledger.decisions; DELETE FROM ledger.facts; DELETE FROM ledger.publi
 DELETE FROM ledger.spots;
 DELETE FROM ledger.guests;
 DELETE FROM notification.positions; DELETE FROM notification.mail_usage;
-DELETE FROM notification.notices; DELETE FROM notification.jobs; DELETE FROM notification.holds;
+TRUNCATE notification.notices;  -- deleted rows would stay in the indexes, and affect the next test's claims
+DELETE FROM notification.jobs; DELETE FROM notification.holds;
 DELETE FROM registration.api_keys; DELETE FROM notification.attempts; DELETE FROM notification.targets;
 DELETE FROM notification.bounces; DELETE FROM outreach.endpoints; DELETE FROM outreach.suppressions;
 DELETE FROM outreach.templates; DELETE FROM outreach.orders; DELETE FROM registration.documents;

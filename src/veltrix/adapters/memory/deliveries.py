@@ -187,6 +187,13 @@ class MemoryDeliveries(NoticeRows):
     async def over_budget(self, target: str) -> int:
         return sum(entry.detail == OVER_BUDGET for entry in self._pending(target))
 
+    async def has_backlog(self, target: str, organizer: str, kind: str, now_ms: int) -> bool:
+        return any(
+            entry.is_due(now_ms) or entry.detail == OVER_BUDGET
+            for entry in self._pending(target)
+            if entry.notice.organizer == organizer and entry.notice.kind == kind
+        )
+
     async def pending_details(self, target: str, organizer: str) -> dict[str, int]:
         return Counter(entry.detail for entry in self._pending(target) if entry.notice.organizer == organizer)
 

@@ -67,12 +67,12 @@ class MemoryDocuments:
         ]
         return [page[0] for page in pages if page]
 
-    async def due(self, kind: str, now_ms: int, limit: int) -> list[Document]:
+    async def due(self, kind: str, now_ms: int, limit: int, without: Sequence[str] = ()) -> list[Document]:
         self._check_open()
         matches = [
             document
             for document in self._documents.values()
-            if document.kind == kind and 0 < document.due_ms <= now_ms
+            if document.kind == kind and 0 < document.due_ms <= now_ms and document.organizer not in without
         ]
         return sorted(matches, key=lambda document: (document.due_ms, document.organizer, document.id))[
             :limit

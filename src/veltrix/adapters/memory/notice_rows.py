@@ -17,6 +17,7 @@ from veltrix.domain.mail.budget import ANNOUNCEMENTS, Usage
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.admin_actions import Progress
 from veltrix.ports.notification.channel import SendOutcome
+from veltrix.ports.notification.lanes import Lane, Turns
 from veltrix.ports.notification.notices import (
     HELD,
     HELD_UNKNOWN,
@@ -70,24 +71,25 @@ class NoticeEntry:
     def is_due(self, now_ms: int) -> bool:
         return self.due_ms is not None and self.due_ms <= now_ms
 
-    def blocks(self, later: NoticeEntry, now_ms: int) -> bool:
+    def blocks(self, later: NoticeEntry, now_ms: int, lane: Lane) -> bool:
         """Return whether `later`, a mail about the same ticket order, must wait until this mail is sent.
 
         A mail blocks only while it is being sent or is due soon, and only for a limited number of claims
         (each claim and its result add 2 to `fence`). A mail that waits for the sending budget blocks without
-        these limits, except that an announcement blocks only other announcements.
+        these limits, except that an announcement blocks only other announcements. `lane` is being served.
         """
         notice = self.notice
         other = later.notice
         if self.status is NoticeStatus.PENDING and self.detail == OVER_BUDGET:
             is_worth_waiting_for = notice.kind not in ANNOUNCEMENTS or other.kind in ANNOUNCEMENTS
         else:
+            wait_ms = lane.announcement_wait_ms if notice.kind in ANNOUNCEMENTS else limits.MAIL_ORDER_WAIT_MS
             is_worth_waiting_for = self.fence < 2 * limits.MAIL_ORDER_CLAIMS_MAX and (
-                self.status is NoticeStatus.ATTEMPTING or self.is_due(now_ms + limits.MAIL_ORDER_WAIT_MS)
+                self.status is NoticeStatus.ATTEMPTING or self.is_due(now_ms + wait_ms)
             )
         return (
             (notice.created_ms, self.place) < (other.created_ms, later.place)
-            and notice.channel == other.channel
+            and notice.stored_channel == other.stored_channel
             and (notice.recipient == other.recipient or bool(notice.thread or other.thread))
             and is_worth_waiting_for
         )
@@ -136,6 +138,7 @@ class NoticeRows:
         self._mail_usage: dict[str, tuple[Usage, int]] = {}
         self._rate_limiter_ms: dict[str, float] = {}  # by target
         self._bounces: dict[tuple[str, str], Bounce] = {}
+        self._turns = Turns()
         self._progress = Progress()
         self._closed = False
 
@@ -148,7 +151,7 @@ class NoticeRows:
         if notice.id in self._entries or key in self._keys:
             return
         self._keys.add(key)
-        entry = NoticeEntry(len(self._entries) + 1, notice, self._clock.now_ms(), due_ms=notice.first_due_ms)
+        entry = NoticeEntry(len(self._entries) + 1, notice, self._clock.now_ms(), due_ms=notice.created_ms)
         self._entries[notice.id] = self._open_entries[notice.id] = entry
         if notice.seq <= self._held_up_to.get(notice.partition, 0):
             entry.hold()

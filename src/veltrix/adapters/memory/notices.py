@@ -25,6 +25,7 @@ from veltrix.domain.circuit_breakers import (
     start_probe,
 )
 from veltrix.ports.errors import Fenced
+from veltrix.ports.notification.lanes import Lane, lane_of
 from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
 from veltrix.ports.notification.notices import (
     OPEN,
@@ -76,16 +77,20 @@ class MemoryNotices(MemoryDeliveries):
         self._check_open()
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         self._expire(now_ms, allowed)
-        due: list[NoticeEntry] = []
-        for target, entries in self._due_by_target(now_ms).items():
-            due += self._select_sendable(target, entries, now_ms, limit, allowed.of(target))
-        due.sort(key=lambda entry: (entry.due_ms or 0, entry.place))
-        claimed = [self._claim_entry(entry, now_ms, lease_ms) for entry in due[:limit]]
-        claims_by_target: dict[str, int] = {}
-        for claim in claimed:
-            claims_by_target[claim.notice.target] = claims_by_target.get(claim.notice.target, 0) + 1
-        for target, count in claims_by_target.items():
-            self._record_claims(target, count, now_ms, now_ms + lease_ms, allowed.of(target))
+        due = self._due_by_lane(now_ms)
+        claimed: list[ClaimedNotice] = []
+        served: list[Lane] = []
+        for target, lanes in self._turns.order(list(due)).items():
+            max_count = min(limit - len(claimed), self._claim_limit(target, now_ms, allowed.of(target)))
+            sendable = ((lane, entry) for lane in lanes for entry in self._sendable(lane, due[lane], now_ms))
+            count = 0
+            for lane, entry in islice(sendable, max(0, max_count)):
+                claimed.append(self._claim_entry(entry, now_ms, lease_ms))
+                served.append(lane)
+                count += 1
+            if count:
+                self._record_claims(target, count, now_ms, now_ms + lease_ms, allowed.of(target))
+        self._turns.served(served)
         return claimed
 
     async def correct_times(self, now_ms: int) -> int:
@@ -249,29 +254,25 @@ class MemoryNotices(MemoryDeliveries):
                         entry.end(NoticeStatus.DEAD, disabled_detail(target.why))
                 self._advance_queues(now_ms)
 
-    def _due_by_target(self, now_ms: int) -> dict[str, list[NoticeEntry]]:
-        """Return the due notices by target."""
-        due: dict[str, list[NoticeEntry]] = {}
-        for entry in self._open_entries.values():
-            if entry.due_ms is not None and entry.due_ms <= now_ms and entry.status in WAITING:
-                due.setdefault(entry.notice.target, []).append(entry)
+    def _due_by_lane(self, now_ms: int) -> dict[Lane, list[NoticeEntry]]:
+        """Return each lane's due notices, the one that is due longest first."""
+        lanes: dict[str, Lane] = {}
+        due: dict[Lane, list[NoticeEntry]] = {}
+        for due_ms, place, entry in sorted(
+            (entry.due_ms, entry.place, entry)
+            for entry in self._open_entries.values()
+            if entry.due_ms is not None and entry.due_ms <= now_ms and entry.status in WAITING
+        ):
+            name = lane_of(entry.notice)
+            lane = lanes.setdefault(name, Lane(due_ms, place, name, entry.notice.target))
+            due.setdefault(lane, []).append(entry)
         return due
 
-    def _select_sendable(
-        self,
-        target_name: str,
-        due: list[NoticeEntry],
-        now_ms: int,
-        limit: int,
-        target_limit: ConcurrencyLimit,
-    ) -> list[NoticeEntry]:
-        """Return the due notices that the target's limits allow now.
-
-        Ordered notices that must wait for an earlier one lose their due time.
-        """
+    def _claim_limit(self, target_name: str, now_ms: int, target_limit: ConcurrencyLimit) -> int:
+        """Return how many notices the target may be sent now."""
         target = self._targets.get(target_name, Target(target_name))
         if target.blocked_until_ms > now_ms:
-            return []
+            return 0
         max_count = (
             target_limit.max_concurrent
             if target.state is TargetState.CLOSED
@@ -287,19 +288,10 @@ class MemoryNotices(MemoryDeliveries):
                     target_limit.burst,
                 ),
             )
-        ready: list[NoticeEntry] = []
-        for entry in due:
-            if entry.status is NoticeStatus.PENDING and self._has_open_predecessor(entry):
-                entry.due_ms = None
-            else:
-                ready.append(entry)
-        ready.sort(key=lambda entry: (entry.due_ms or 0, entry.place))
-        return list(islice(self._unblocked(ready, now_ms), max(0, min(max_count, limit))))
+        return max_count
 
-    def _unblocked(self, due: list[NoticeEntry], now_ms: int) -> Iterator[NoticeEntry]:
-        """Yield the notices that no earlier mail about the same ticket order blocks, and postpone the
-        rest.
-        """
+    def _sendable(self, lane: Lane, due: list[NoticeEntry], now_ms: int) -> Iterator[NoticeEntry]:
+        """Yield the lane's due notices, or the earlier mails that they wait for, and postpone the rest."""
         mails_by_order: dict[str, list[NoticeEntry]] = {}
         for entry in self._open_entries.values():
             order_key = entry.notice.thread or entry.notice.registration
@@ -307,10 +299,10 @@ class MemoryNotices(MemoryDeliveries):
                 mails_by_order.setdefault(order_key, []).append(entry)
         for entry in due:
             others = mails_by_order.get(entry.notice.thread or entry.notice.registration, ())
-            if blockers := [other for other in others if other.blocks(entry, now_ms)]:
-                entry.due_ms = max(mail.due_ms or 0 for mail in (entry, *blockers) if mail.status in WAITING)
-            else:
-                yield entry
+            if entry.status is NoticeStatus.PENDING and self._has_open_predecessor(entry):
+                entry.due_ms = None
+            elif first := _first_in_sequence(entry, others, lane, now_ms):
+                yield first
 
     def _claim_entry(self, entry: NoticeEntry, now_ms: int, lease_ms: int) -> ClaimedNotice:
         entry.status = NoticeStatus.ATTEMPTING
@@ -334,3 +326,19 @@ class MemoryNotices(MemoryDeliveries):
         target = self._targets.get(target_name)
         if target is not None and target.state is not TargetState.CLOSED:
             self._targets[target_name] = replace(start_probe(target, until_ms), version=target.version + 1)
+
+
+def _first_in_sequence(
+    entry: NoticeEntry, others: Sequence[NoticeEntry], lane: Lane, now_ms: int
+) -> NoticeEntry | None:
+    """Return the notice, or the earlier mail among `others` that must leave first; None if neither can."""
+    while entry.status in WAITING and entry.is_due(now_ms):
+        blockers = [other for other in others if other.blocks(entry, now_ms, lane)]
+        if not blockers:
+            return entry
+        due_ms = max(mail.due_ms or 0 for mail in (entry, *blockers) if mail.status in WAITING)
+        if due_ms > now_ms:
+            entry.due_ms = due_ms
+            break
+        entry = min(blockers, key=lambda mail: (mail.notice.created_ms, mail.place))
+    return None

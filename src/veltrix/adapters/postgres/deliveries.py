@@ -281,6 +281,13 @@ class PostgresDeliveries:
             )[0][0]
         )
 
+    async def has_backlog(self, target: str, organizer: str, kind: str, now_ms: int) -> bool:
+        query = (
+            f"SELECT 1 {_FROM_PENDING_OF_TARGET} AND organizer = $2 AND kind = $3 "
+            f"AND (due_ms <= $4 OR detail = '{OVER_BUDGET}') LIMIT 1"
+        )
+        return bool(await self._read(query, target, organizer, kind, now_ms))
+
     async def pending_details(self, target: str, organizer: str) -> dict[str, int]:
         query = f"SELECT detail, count(*) {_FROM_PENDING_OF_TARGET} AND organizer = $2 GROUP BY detail"
         return {row[0]: row[1] for row in await self._read(query, target, organizer)}

@@ -9,6 +9,7 @@ lists of rows as one array for each column.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import chain
 from typing import Any, Final
 
 from veltrix.adapters.postgres.deliveries import (
@@ -21,6 +22,7 @@ from veltrix.adapters.postgres.rows import columns
 from veltrix.adapters.postgres.server import Postgres
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import disabled_detail
+from veltrix.ports.notification.lanes import Lane, Turns
 from veltrix.ports.notification.notices import (
     HELD,
     HELD_UNKNOWN,
@@ -36,7 +38,6 @@ from veltrix.ports.notification.notices import (
 )
 
 _JOB_PARAMETERS: Final = 8  # the columns of `_job_row`
-_LIMIT_PARAMETERS: Final = 5  # a target's name, and the columns of `_limit_row`
 
 
 def _function_call_sql(function: str, parameters: int) -> str:
@@ -49,12 +50,14 @@ _POSITION: Final = "SELECT seq FROM notification.positions WHERE partition = $1"
 # Parameters: the partition and its old and new position (3), the notices, the jobs, and the event and hash of
 # each erased person (2).
 _RECORD: Final = f"SELECT * FROM {_function_call_sql('record', 3 + NOTICE_PARAMETERS + _JOB_PARAMETERS + 2)}"
-# Parameters: six scalars and the four values of the default limit (10), and the limits of named targets (mail
-# servers and webhook endpoints).
-_CLAIM: Final = (
-    f"SELECT attempts, tried_before, fence, {NOTICE_COLUMNS} FROM "
-    f"{_function_call_sql('claim', 10 + _LIMIT_PARAMETERS)}"
-)
+_DUE_LANES: Final = f"""
+SELECT entries, lane.* FROM {_function_call_sql("due_lanes", parameters=7)},
+    unnest(l_due_ms, l_place, l_name, l_target) AS lane
+"""
+_CLAIM: Final = f"""
+SELECT (lane_due_ms, lane_place, lane, lane_target), attempts, tried_before, fence, {NOTICE_COLUMNS}
+FROM {_function_call_sql("claim_from", parameters=14)}, LATERAL (SELECT (claimed).*) AS notice
+"""
 _CORRECT_TIMES: Final = f"SELECT {_function_call_sql('correct_times', parameters=2)}"
 _FINISH: Final = f"SELECT {_function_call_sql('finish', parameters=12)}"
 # Parameters: the job's partition, its sequence number and its old and new cursor (4), and the notices.
@@ -85,6 +88,11 @@ class PostgresNotices(PostgresDeliveries):
     def __init__(self, postgres: Postgres, ahead_s: Callable[[], int] = lambda: 0) -> None:
         super().__init__(postgres)
         self._clock_ahead_s = ahead_s
+        self._turns = Turns()
+        self._lanes: dict[str, Lane] = {}
+        """The lanes that had due notices when they were last listed, each from where it continues."""
+        self._reuse_ms = range(0)
+        """The times at which a claim may use `_lanes` without listing them again."""
 
     async def now_ms(self) -> int:
         """Return the primary's time, corrected by its known offset."""
@@ -113,20 +121,46 @@ class PostgresNotices(PostgresDeliveries):
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
     ) -> list[ClaimedNotice]:
+        """List the lanes, and claim from them.
+
+        While an audit or a backup holds a snapshot, the indexes keep the entries of sent notices, which a
+        listing has to pass. Such a slow listing serves several claims, which continue behind those entries.
+        """
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
+        if now_ms in self._reuse_ms and (claimed := await self._claim(now_ms, limit, lease_ms, allowed)):
+            return claimed
+        holds = [(name, named_limit.hold) for name, named_limit in allowed.by_target.items()]
+        details = LEASE_LOST, HELD_UNKNOWN, disabled_detail("")
+        rows = await self._write(
+            _DUE_LANES, (now_ms, *details, *columns(holds, count=2), allowed.default.hold)
+        )
+        self._lanes = {lane.name: lane for lane in (Lane(*row[1:]) for row in rows)}
+        was_slow = rows and rows[0]["entries"] > limits.NOTICE_LISTING_ENTRIES_MAX
+        self._reuse_ms = range(now_ms, now_ms + limits.NOTICE_LISTING_REUSE_MS) if was_slow else range(0)
+        return await self._claim(now_ms, limit, lease_ms, allowed)
+
+    async def _claim(
+        self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits
+    ) -> list[ClaimedNotice]:
+        lanes = list(chain(*self._turns.order(list(self._lanes.values())).values()))
+        if not lanes:
+            return []
+        named_limits = [(name, *_limit_row(named_limit)) for name, named_limit in allowed.by_target.items()]
         values = (
-            *(now_ms, limit, lease_ms, LEASE_LOST, HELD_UNKNOWN, disabled_detail("")),  # texts for `detail`
-            *columns(
-                [(name, *_limit_row(named_limit)) for name, named_limit in allowed.by_target.items()],
-                _LIMIT_PARAMETERS,
-            ),
+            *(now_ms, limit, lease_ms),
+            *columns(lanes, count=4),
+            *columns(named_limits, count=4),
             *_limit_row(allowed.default),
         )
+        rows = await self._write(_CLAIM, values)
+        served = [Lane(*row[0]) for row in rows]
+        self._turns.served(served)
+        self._lanes |= {lane.name: lane for lane in served}
         # The rows are from before the claim, which increments the attempt count and the fencing token.
         # Attempts are counted anew after a notice was replayed (sent again on request).
         return [
             ClaimedNotice(Notice.from_row(fields), attempts + 1 - attempts_before_replay, fence + 1)
-            for attempts, attempts_before_replay, fence, *fields in await self._write(_CLAIM, values)
+            for _, attempts, attempts_before_replay, fence, *fields in rows
         ]
 
     async def correct_times(self, now_ms: int) -> int:
@@ -190,8 +224,8 @@ class PostgresNotices(PostgresDeliveries):
         self._closed = True
 
 
-def _limit_row(target_limit: ConcurrencyLimit) -> tuple[int, float, int, bool]:
-    return target_limit.max_concurrent, target_limit.rate_per_s, target_limit.burst, target_limit.hold
+def _limit_row(target_limit: ConcurrencyLimit) -> tuple[int, float, int]:
+    return target_limit.max_concurrent, target_limit.rate_per_s, target_limit.burst
 
 
 def _job_row(job: FanOut) -> tuple[Any, ...]:

@@ -92,9 +92,13 @@ class SqlDocuments:
         )
         return await self._read(query, organizer, kind, *subjects)
 
-    async def due(self, kind: str, now_ms: int, limit: int) -> list[Document]:
-        where = "kind = $1 AND due_ms > 0 AND due_ms <= $2 ORDER BY due_ms, organizer, id LIMIT $3"
-        return await self._read(f"{_SELECT} WHERE {where}", kind, now_ms, limit)
+    async def due(self, kind: str, now_ms: int, limit: int, without: Sequence[str] = ()) -> list[Document]:
+        query = f"{_SELECT} WHERE kind = $1 AND due_ms > 0 AND due_ms <= $2"
+        if without:
+            query += f" AND organizer NOT IN {placeholders(len(without), after=3)}"
+        return await self._read(
+            f"{query} ORDER BY due_ms, organizer, id LIMIT $3", kind, now_ms, limit, *without
+        )
 
     async def next_due(self, kinds: Sequence[str]) -> dict[str, int]:
         if not kinds:

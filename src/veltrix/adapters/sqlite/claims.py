@@ -15,7 +15,8 @@ from __future__ import annotations
 
 import sqlite3
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
 from typing import Any, Final
 
 from veltrix.adapters.sqlite.notice_schema import (
@@ -30,7 +31,10 @@ from veltrix.adapters.sqlite.writer import NONE, Work, bulk_inserts
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState, advance_pacing, disabled_detail, send_allowance
 from veltrix.domain.mail.budget import ANNOUNCEMENTS
+from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.mail.spec import Priority
 from veltrix.ports.notification.channel import SendOutcome
+from veltrix.ports.notification.lanes import Lane, Turns, lane_priority
 from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
 from veltrix.ports.notification.notices import (
     HELD_UNKNOWN,
@@ -45,6 +49,12 @@ from veltrix.ports.notification.notices import (
 StatusDeltas = Counter[str]
 Defer = Callable[[Work], None]
 
+
+def _priority_case(priority: Priority) -> str:
+    kinds = (kind.value for kind in NoticeKind if not kind.spec.stored_as and lane_priority(kind) is priority)
+    return f"WHEN kind IN {tuple(sorted(kinds))} THEN '{priority} '"
+
+
 # While a notice is 'attempting', `due_ms` is the end of its lease. After that it is 'unknown' whether the
 # notice arrived, so it is either retried or held (without a due time) for an operator.
 _EXPIRED_LEASES: Final = f"""
@@ -58,12 +68,19 @@ _EXPIRING: Final = f"""
 SELECT place, status FROM notices WHERE expires_ms > 0 AND expires_ms <= ? AND {WAITING}
 """
 _EXPIRE: Final = "UPDATE notices SET status = 'expired', due_ms = NULL, fence = fence + 1 WHERE place = ?"
-_NEXT_TARGET: Final = f"""
-SELECT {TARGET} FROM notices WHERE {WAITING} AND {TARGET} > ? ORDER BY {TARGET} LIMIT 1
+# The expression of the index `notices_by_lane`.
+_LANE: Final = f"""
+CASE {_priority_case(Priority.URGENT)} {_priority_case(Priority.TICKET)} {_priority_case(Priority.BULK)}
+ELSE '2 ' END || {TARGET} || ' ' || organizer
+"""
+_NEXT_LANE: Final = f"""
+SELECT due_ms, place, {_LANE}, {TARGET} FROM notices
+WHERE {_LANE} > ? AND {WAITING} AND due_ms IS NOT NULL ORDER BY 3, due_ms, place LIMIT 1
 """
 _ANNOUNCEMENTS: Final = ", ".join(f"'{kind}'" for kind in ANNOUNCEMENTS)
 # Keeps the mails of an order in sequence, so that a cancellation does not overtake the confirmation. This
-# subquery of `_DUE` gives the time until which mail `n` must wait, or NULL. It waits for each mail `a` that:
+# query finds a mail that the mail `n` at place ?1 must wait for: the one that is due last, or the oldest if
+# none is due after now (?2). ?3 is `Lane.announcement_wait_ms`. `n` waits for each mail `a` that:
 # 1. Is about the same order: the same `thread` (the key of an order with several registrations), or else the
 # same registration. The unary `+` keeps SQLite from using that term for an index.
 # 2. Is older and uses the same channel.
@@ -71,28 +88,30 @@ _ANNOUNCEMENTS: Final = ", ".join(f"'{kind}'" for kind in ANNOUNCEMENTS)
 # 4. Is being sent or due soon, and was not claimed too often (a claim and its result add 2 to `fence`). A
 # mail that waits for the account's sending budget blocks without these limits, except that an announcement,
 # such as a reminder, then blocks only other announcements.
-_BLOCKED_UNTIL: Final = f"""
-SELECT max(iif(a.status = 'attempting', n.due_ms, a.due_ms)) FROM notices a
-WHERE (a.registration = coalesce(nullif(n.thread, ''), n.registration) AND +a.thread = ''
+_BLOCKER: Final = f"""
+SELECT a.place, a.status, iif(a.status = 'attempting', ?2, max(a.due_ms, ?2)) AS until_ms
+FROM notices n CROSS JOIN notices a
+WHERE n.place = ?1 AND n.channel <> 'webhook' AND (n.registration <> '' OR n.thread <> '')
+    AND (a.registration = coalesce(nullif(n.thread, ''), n.registration) AND +a.thread = ''
         OR a.thread = coalesce(nullif(n.thread, ''), n.registration) AND a.thread <> '')
     AND a.place <> n.place AND (a.created_ms, a.place) < (n.created_ms, n.place) AND a.channel = n.channel
     AND (a.recipient = n.recipient OR a.thread <> '' OR n.thread <> '')
     AND CASE WHEN a.status = 'pending' AND a.detail = '{OVER_BUDGET}'
         THEN a.kind NOT IN ({_ANNOUNCEMENTS}) OR n.kind IN ({_ANNOUNCEMENTS})
         ELSE a.fence < {2 * limits.MAIL_ORDER_CLAIMS_MAX} AND (a.status = 'attempting'
-            OR a.status IN ('pending', 'unknown') AND a.due_ms <= ?2 + {limits.MAIL_ORDER_WAIT_MS})
+            OR a.status IN ('pending', 'unknown')
+            AND a.due_ms <= ?2 + iif(a.kind IN ({_ANNOUNCEMENTS}), ?3, {limits.MAIL_ORDER_WAIT_MS}))
     END
+ORDER BY until_ms DESC, a.created_ms, a.place LIMIT 1
 """
-# A page of a target's due notices. ?1 is the target, ?2 now, (?3, ?4) the paging cursor and ?5 the page size.
 _DUE: Final = f"""
-SELECT due_ms, place, status, attempts, fence, tried_before, {NOTICE_COLUMNS},
-    CASE WHEN channel <> 'webhook' AND (registration <> '' OR thread <> '') THEN ({_BLOCKED_UNTIL}) END
-FROM notices n
-WHERE {TARGET} = ?1 AND due_ms <= ?2 AND due_ms >= ?3 AND (due_ms > ?3 OR place > ?4) AND {WAITING}
-ORDER BY due_ms, place LIMIT ?5
+SELECT place, ordered AND status = 'pending', event, seq FROM notices
+WHERE {_LANE} = ? AND due_ms <= ? AND {WAITING} ORDER BY due_ms, place
 """
-_FROM_START: Final = (-(2**62), 0)
-"""A paging cursor (due_ms, place) that precedes every notice."""
+_SELECT_CLAIMED: Final = f"""
+SELECT status, attempts, fence, tried_before, {NOTICE_COLUMNS}
+FROM (SELECT value AS wanted FROM json_each(?)) CROSS JOIN notices ON place = wanted
+"""
 _END_DISABLED: Final = f"""
 UPDATE notices SET status = 'dead', due_ms = NULL, detail = ?, fence = fence + 1
 WHERE {TARGET} = ? AND status = ? AND (status = 'pending' OR due_ms > 0) AND {WAITING}
@@ -102,7 +121,6 @@ SELECT count(*) FROM (
     SELECT 1 FROM notices WHERE {TARGET} = ? AND event = ? AND seq < ? AND ordered = 1 AND {OPEN} LIMIT 1
 )
 """
-_CLEAR_DUE: Final = "UPDATE notices SET due_ms = NULL WHERE place = ?"
 _CLAIM: Final = """
 UPDATE notices SET status = 'attempting', due_ms = ?, tried_ms = ?, attempts = attempts + 1, fence = fence + 1
 WHERE place IN (SELECT value FROM json_each(?))
@@ -175,45 +193,44 @@ def claim(
     limit: int,
     lease_ms: int,
     allowed: ConcurrencyLimits,
+    turns: Turns,
     deltas: StatusDeltas,
     defer: Defer,
 ) -> tuple[list[ClaimedNotice], bool]:
     """Claim up to `limit` due notices. Return them, and whether anything was written."""
-    wrote = _expire_leases(connection, now_ms, allowed, deltas)
-    wrote |= _expire(connection, now_ms, deltas)
+    changes_before = connection.total_changes
+    _expire_leases(connection, now_ms, allowed, deltas)
+    _expire(connection, now_ms, deltas)
     targets = {
         name: row
         for name, *row in connection.execute(
             "SELECT name, state, why, blocked_until_ms, paced_ms FROM targets"
         )
     }
-    candidates: list[tuple[Any, ...]] = []
-    target = ""
-    while (row := connection.execute(_NEXT_TARGET, (target,)).fetchone()) is not None:
-        target = row[0]
-        state, reason, blocked_until_ms, paced_ms = targets.get(target, ("closed", "", 0, 0.0))
+    for target, (state, reason, *_) in targets.items():
         if state == TargetState.DISABLED:
-            wrote |= _end_disabled(connection, target, reason, now_ms, deltas)
-            continue
+            _end_disabled(connection, target, reason, deltas)
+    selected: dict[int, Lane] = {}
+    for target, lanes in turns.order(list(_due_lanes(connection, now_ms))).items():
+        state, _, blocked_until_ms, paced_ms = targets.get(target, ("closed", "", 0, 0.0))
         if blocked_until_ms > now_ms:
             continue
-        max_count = _claim_limit(allowed.of(target), limit, state, paced_ms, now_ms)
-        if max_count > 0:
-            due, postponed = _due_notices(connection, target, now_ms, max_count)
-            candidates += due
-            wrote |= postponed
-    candidates.sort(key=lambda row: row[:2])  # by (due_ms, place)
-    selected = candidates[:limit]
+        total = min(limit, len(selected) + _claim_limit(allowed.of(target), state, paced_ms, now_ms))
+        for lane in lanes:
+            if len(selected) < total:
+                _select_from(connection, lane, now_ms, selected, total)
     if not selected:
-        return [], wrote
+        return [], connection.total_changes > changes_before
+    turns.served(list(selected.values()))
+    places = json_of(list(selected))
     claimed: list[ClaimedNotice] = []
-    for _, _, status, attempts, fence, attempts_before_reopening, *fields in selected:
+    for row in connection.execute(_SELECT_CLAIMED, (places,)):
+        status, attempts, fence, attempts_before_reopening, *fields = row
         deltas[status] -= 1
         claimed.append(
             ClaimedNotice(notice_of(fields), attempts + 1 - (attempts_before_reopening or 0), fence + 1)
         )
     deltas["attempting"] += len(selected)
-    places = json_of([row[1] for row in selected])
     defer(lambda connection: connection.execute(_CLAIM, (now_ms + lease_ms, now_ms, places)))
     for name, count in Counter(item.notice.target for item in claimed).items():
         state, _, _, paced_ms = targets.get(name, ("closed", "", 0, 0.0))
@@ -228,12 +245,10 @@ def claim(
     return claimed, True
 
 
-def _claim_limit(target_limit: ConcurrencyLimit, limit: int, state: str, paced_ms: float, now_ms: int) -> int:
+def _claim_limit(target_limit: ConcurrencyLimit, state: str, paced_ms: float, now_ms: int) -> int:
     """Return how many notices a target may be sent now. A failing target gets at most one, as a trial."""
     max_count = (
-        min(target_limit.max_concurrent, limit)
-        if state == TargetState.CLOSED
-        else min(target_limit.max_concurrent, 1)
+        target_limit.max_concurrent if state == TargetState.CLOSED else min(target_limit.max_concurrent, 1)
     )
     if target_limit.rate_per_s:
         max_count = min(
@@ -242,41 +257,48 @@ def _claim_limit(target_limit: ConcurrencyLimit, limit: int, state: str, paced_m
     return max_count
 
 
-def _due_notices(
-    connection: sqlite3.Connection, target: str, now_ms: int, max_count: int
-) -> tuple[list[tuple[Any, ...]], bool]:
-    """Return a target's due notices, and whether any were postponed behind an earlier open notice."""
-    ready: list[tuple[Any, ...]] = []
-    cursor = _FROM_START
-    wrote = False
-    while needed := max_count - len(ready):
-        rows = connection.execute(_DUE, (target, now_ms, *cursor, needed)).fetchall()
-        for row in rows:
-            due_ms, place, status = row[:3]
-            ordered, _, blocked_until_ms = row[-3:]
-            if ordered and status == "pending" and _has_open_predecessor(connection, row):
-                connection.execute(_CLEAR_DUE, (place,))
-                wrote = True
-            elif blocked_until_ms is None:
-                ready.append(row[:-1])
-            elif blocked_until_ms > due_ms:
-                connection.execute(_SET_DUE, (blocked_until_ms, place))
-                wrote = True
-        if len(rows) < needed:
-            break
-        cursor = rows[-1][:2]
-    return ready, wrote
+def _due_lanes(connection: sqlite3.Connection, now_ms: int) -> Iterator[Lane]:
+    name = ""
+    while row := connection.execute(_NEXT_LANE, (name,)).fetchone():
+        lane = Lane(*row)
+        name = lane.name
+        if lane.due_ms <= now_ms:
+            yield lane
 
 
-def _has_open_predecessor(connection: sqlite3.Connection, row: tuple[Any, ...]) -> bool:
-    notice = notice_of(row[6:-1])  # the `NOTICE_COLUMNS` within a row of `_DUE`
-    return bool(connection.execute(_HAS_PREDECESSOR, (notice.target, notice.event, notice.seq)).fetchone()[0])
+def _select_from(
+    connection: sqlite3.Connection, lane: Lane, now_ms: int, selected: dict[int, Lane], total: int
+) -> None:
+    """Add the places of a lane's due notices to `selected`, until that has `total` entries.
+
+    A notice that waits for an earlier one is postponed, and so leaves the range that the cursor reads.
+    """
+    with closing(connection.execute(_DUE, (lane.name, now_ms))) as due:
+        for place, is_ordered, event, seq in due:
+            if is_ordered and connection.execute(_HAS_PREDECESSOR, (lane.target, event, seq)).fetchone()[0]:
+                connection.execute(_SET_DUE, (None, place))
+            elif first := _first_in_sequence(connection, place, lane, now_ms):
+                selected.setdefault(first, lane)
+                if len(selected) == total:
+                    return
+
+
+def _first_in_sequence(connection: sqlite3.Connection, place: int, lane: Lane, now_ms: int) -> int | None:
+    """Return the place of the notice, or of the earlier mail that must leave first; None if neither can."""
+    while blocker := connection.execute(_BLOCKER, (place, now_ms, lane.announcement_wait_ms)).fetchone():
+        earlier_place, status, until_ms = blocker
+        if until_ms > now_ms:
+            connection.execute(_SET_DUE, (until_ms, place))
+        if until_ms > now_ms or status == "attempting":
+            return None
+        place = earlier_place
+    return place
 
 
 def _expire_leases(
     connection: sqlite3.Connection, now_ms: int, allowed: ConcurrencyLimits, deltas: StatusDeltas
-) -> bool:
-    """End the attempts whose lease has expired, and return whether there were any.
+) -> None:
+    """End the attempts whose lease has expired.
 
     The notice may have been sent, so the outcome is unknown (`notification/retry.py`).
     """
@@ -294,10 +316,9 @@ def _expire_leases(
     _save_attempts(connection, attempt_rows)
     deltas["attempting"] -= len(expired)
     deltas["unknown"] += len(expired)
-    return bool(expired)
 
 
-def _expire(connection: sqlite3.Connection, now_ms: int, deltas: StatusDeltas) -> bool:
+def _expire(connection: sqlite3.Connection, now_ms: int, deltas: StatusDeltas) -> None:
     expired = connection.execute(_EXPIRING, (now_ms,)).fetchall()
     for place, status in expired:
         connection.execute(_EXPIRE, (place,))
@@ -305,20 +326,14 @@ def _expire(connection: sqlite3.Connection, now_ms: int, deltas: StatusDeltas) -
         deltas["expired"] += 1
     if expired:
         advance_queues(connection, now_ms)
-    return bool(expired)
 
 
-def _end_disabled(
-    connection: sqlite3.Connection, target: str, reason: str, now_ms: int, deltas: StatusDeltas
-) -> bool:
-    """Mark the notices that wait for a disabled target as dead. Return whether there were any."""
-    total = 0
+def _end_disabled(connection: sqlite3.Connection, target: str, reason: str, deltas: StatusDeltas) -> None:
+    """Mark the notices that wait for a disabled target as dead."""
     for status in ("pending", "unknown"):
         ended = connection.execute(_END_DISABLED, (disabled_detail(reason), target, status)).rowcount
         deltas[status] -= ended
         deltas["dead"] += ended
-        total += ended
-    return total > 0
 
 
 def correct_times(connection: sqlite3.Connection, now_ms: int) -> tuple[int, int]:

@@ -43,6 +43,7 @@ from veltrix.ports.notification.admin_actions import (
     AdminActionKind,
     Progress,
 )
+from veltrix.ports.notification.lanes import Turns
 from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
 from veltrix.ports.notification.notices import (
     EMAIL,
@@ -133,6 +134,7 @@ class SqliteDeliveries(FileStore):
     def __init__(self, database: Database, clock: Clock) -> None:
         super().__init__(database)
         self._clock = clock
+        self._turns = Turns()
         self._counts: Counter[str] | None = None
         # By partition, the last `seq` whose notices are held after a restore: they may have been sent.
         self._holds: dict[int, int] = dict(self._writer.connection.execute("SELECT * FROM holds"))
@@ -271,6 +273,14 @@ class SqliteDeliveries(FileStore):
         query = f"SELECT count(*) FROM notices WHERE {_PENDING_FOR_TARGET} AND detail = ?2"
         with self._snapshots.read() as connection:
             return int(connection.execute(query, (target, OVER_BUDGET)).fetchone()[0])
+
+    async def has_backlog(self, target: str, organizer: str, kind: str, now_ms: int) -> bool:
+        query = (
+            f"SELECT 1 FROM notices WHERE {_PENDING_FOR_TARGET} AND organizer = ?2 AND kind = ?3 "
+            f"AND (due_ms <= ?4 OR detail = '{OVER_BUDGET}') LIMIT 1"
+        )
+        with self._snapshots.read() as connection:
+            return bool(connection.execute(query, (target, organizer, kind, now_ms)).fetchall())
 
     async def pending_details(self, target: str, organizer: str) -> dict[str, int]:
         query = (

@@ -154,7 +154,9 @@ class SqliteNotices(SqliteDeliveries):
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
-            claimed, wrote = claim(connection, now_ms, limit, lease_ms, allowed, deltas, self._writer.defer)
+            claimed, wrote = claim(
+                connection, now_ms, limit, lease_ms, allowed, self._turns, deltas, self._writer.defer
+            )
             if not wrote:
                 self._writer.rollback()
         self._restore_counts(counts, deltas)
@@ -279,7 +281,7 @@ class SqliteNotices(SqliteDeliveries):
         fact_partition = fact_partition_of(notice.partition) if self._holds else None
         if fact_partition is None or notice.seq > self._holds.get(fact_partition, 0):
             return False
-        return notice.partition >= 0 or notice.first_due_ms <= now_ms
+        return notice.partition >= 0 or notice.created_ms <= now_ms
 
     def _insert_notices(
         self, notices: Sequence[Notice], deltas: StatusDeltas, *, at_once: bool = False
@@ -288,8 +290,7 @@ class SqliteNotices(SqliteDeliveries):
         now_ms = self._clock.now_ms()
         due = [notice for notice in notices if not self._is_held(notice, now_ms)]
         rows = [
-            (*row, notice.first_due_ms, now_ms)
-            for notice, row in zip(due, notice_rows(due, NONE), strict=True)
+            (*row, notice.created_ms, now_ms) for notice, row in zip(due, notice_rows(due, NONE), strict=True)
         ]
         held = notice_rows(notice for notice in notices if self._is_held(notice, now_ms))
 

@@ -28,9 +28,11 @@ ANNOUNCEMENTS: Final = (
     NoticeKind.EVENT_CANCELLED,
     NoticeKind.DAY_MOVED,
     NoticeKind.DAY_CANCELLED,
+    NoticeKind.SLOT_MOVED,
     NoticeKind.DRAW_MOVED,
+    NoticeKind.DRAW_WAITLISTED,
 )
-"""The kinds of mail that an order's other mails may overtake while they are delayed by the budget."""
+"""The kinds of mail that go to many people at once. An order's other mails may overtake a delayed one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,6 @@ from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import DRAWN, ERASURE, FactKind, NumberedFact
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus
 from veltrix.ops.draw_audit import DrawAudit, SignatureCheck
-from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
 from veltrix.ports.notification.notices import Notice
 
 
@@ -183,13 +182,7 @@ def _request(registration: Registration) -> tuple[str, ...]:
 
 def check_result_notices(facts: Sequence[NumberedFact], notices: Iterable[Notice]) -> Iterator[str]:
     """Check that every entrant who is not erased gets exactly one notice of their result."""
-    sent: Counter[tuple[int, int, str]] = Counter()
-    for notice in notices:
-        # Delayed notices are stored under the partition number `FOLLOW_UP_PARTITION_BASE - partition`.
-        partition = (
-            FOLLOW_UP_PARTITION_BASE - notice.partition if notice.is_delayed_result else notice.partition
-        )
-        sent[partition, notice.seq, notice.recipient] += 1
+    sent = Counter((notice.partition, notice.seq, notice.recipient) for notice in notices)
     erased = {
         numbered.fact.registration.id
         for numbered in facts

@@ -55,8 +55,6 @@ def wrong_notice_counts(
         if notice.is_delayed_request:
             partition = FOLLOW_UP_PARTITION_BASE - partition
             delayed_payment_requests.add((partition, notice.seq))
-        elif notice.is_delayed_result:
-            partition = FOLLOW_UP_PARTITION_BASE - partition
         elif partition < 0:  # a reminder to pay, or from an admin action
             continue
         counts_by_fact[partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
@@ -98,8 +96,9 @@ def _recipient_count(fact: Fact, holders: Mapping[tuple[str, str], str]) -> int:
 def unfinished_notices(states: Iterable[NoticeState]) -> Iterator[str]:
     """Report notices that are unfinished or were given up at the end of a run."""
     for state in states:
-        is_delayed = state.notice.is_delayed_request or state.notice.is_delayed_result
-        is_reminder = state.notice.partition <= FOLLOW_UP_PARTITION_BASE and not is_delayed
+        is_reminder = (
+            state.notice.partition <= FOLLOW_UP_PARTITION_BASE and not state.notice.is_delayed_request
+        )
         if is_reminder and state.status is NoticeStatus.PENDING:
             continue  # it is due later
         if state.status not in FINAL_NOTICE_STATUSES:

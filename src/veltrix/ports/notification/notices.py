@@ -16,7 +16,7 @@ from typing import Any, Final, Protocol
 from veltrix.domain.circuit_breakers import Target
 from veltrix.domain.mail.budget import Usage
 from veltrix.domain.mail.kinds import NoticeKind, spec_of
-from veltrix.domain.mail.spec import Priority, Source
+from veltrix.domain.mail.spec import Source
 from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE, fact_partition_of
 
@@ -46,12 +46,6 @@ SPOOL: Final = "spool"
 """The name of the mail transport that writes files instead of sending."""
 UNSENT: Final = "unsent"
 """What people are shown instead of the status of a mail that was only written to a file."""
-
-URGENT_KINDS: Final = frozenset(
-    kind.spec.stored_as or kind.value for kind in NoticeKind if kind.spec.priority is Priority.URGENT
-)
-"""Notices of these kinds are due `HEAD_START_MS` before they were made, so that they overtake bulk mail."""
-HEAD_START_MS: Final = 24 * 3600 * 1000
 
 
 class NoticeStatus(StrEnum):
@@ -160,19 +154,6 @@ class Notice:
     def is_delayed_request(self) -> bool:
         """Whether this notice is a request for online payment, sent some minutes after its fact."""
         return self.partition <= FOLLOW_UP_PARTITION_BASE and self.kind == NoticeKind.HELD
-
-    @property
-    def is_delayed_result(self) -> bool:
-        """Whether this notice is the delayed result for an entry that a draw has waitlisted."""
-        return self.partition <= FOLLOW_UP_PARTITION_BASE and self.kind in (
-            NoticeKind.DRAW_WAITLISTED,
-            NoticeKind.TICKET,
-        )
-
-    @property
-    def first_due_ms(self) -> int:
-        """The due time of the first attempt."""
-        return self.created_ms - HEAD_START_MS if self.kind in URGENT_KINDS else self.created_ms
 
     @property
     def to_endpoint(self) -> bool:
@@ -304,7 +285,9 @@ class Notices(Protocol):
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
     ) -> list[ClaimedNotice]:
-        """Lease due notices, oldest first, and mark them ATTEMPTING with a new fencing token.
+        """Lease due notices, and mark them ATTEMPTING with a new fencing token.
+
+        Lanes take turns as `lanes.py` describes. Within a lane, the notice that is due longest comes first.
 
         `now_ms` is the store's time, against which leases are checked. Each target gets at most its limit in
         `allowed` (None means no limits). A disabled or blocked target gets nothing, and a single probe is
@@ -316,7 +299,9 @@ class Notices(Protocol):
         then by insertion. A mail waits for an earlier mail that is in flight, or that is due within
         `limits.MAIL_ORDER_WAIT_MS` and was claimed fewer than `limits.MAIL_ORDER_CLAIMS_MAX` times. The
         waiting mail is then due no sooner than the earlier mail. An `OVER_BUDGET` mail blocks later mails
-        regardless of these limits, but `ANNOUNCEMENTS` block only each other.
+        regardless of these limits, but `ANNOUNCEMENTS` block only each other. Tickets and urgent mails do not
+        wait for an announcement's retry either. If the earlier mail is due, it is claimed in place of the
+        waiting mail, whatever its own lane.
         """
         ...
 
@@ -496,6 +481,10 @@ class Deliveries(BudgetReads, Protocol):
     async def search(self, wanted: NoticeFilter, before: int | None, limit: int) -> list[Delivery]:
         """Return matching notices, newest first, with a `place` less than `before` (None: from the
         newest)."""
+        ...
+
+    async def has_backlog(self, target: str, organizer: str, kind: str, now_ms: int) -> bool:
+        """Return whether one of the organizer's pending mails of this kind is due or `OVER_BUDGET`."""
         ...
 
     async def pending_details(self, target: str, organizer: str) -> dict[str, int]:

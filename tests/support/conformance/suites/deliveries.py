@@ -276,10 +276,10 @@ async def test_claim_respects_the_concurrency_limit_of_each_target(
     concurrency_limits = ConcurrencyLimits(ConcurrencyLimit(3), {"ep_2": ConcurrencyLimit(0)})
     taken = await claim(deliveries.adapter, now_ms=1_000, concurrency_limits=concurrency_limits)
     assert [(lease.notice.target, lease.notice.seq) for lease in taken] == [
-        *(("ep_1", seq) for seq in (1, 2, 3)),
         ("email", 10),
+        *(("ep_1", seq) for seq in (1, 2, 3)),
     ]
-    assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [4, 5, 6, 7, 8, 9]
+    assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [9, 4, 5, 6, 7, 8]
 
 
 async def test_rate_limit_applies_across_claims_and_restarts(
@@ -369,9 +369,9 @@ async def test_ordered_notices_are_claimed_one_at_a_time_per_event_and_endpoint(
     )
     assert await claim_and_finish(deliveries.adapter, NoticeStatus.REFUSED) == [
         1,
-        2,
         4,
-    ]  # of ep_1, ep_2 and the other event
+        2,
+    ]  # of ep_1, the other event and ep_2
     (second,) = await claim(deliveries.adapter)
     assert (second.notice.target, second.notice.seq) == ("ep_1", 2)
     await deliveries.adapter.finish(

@@ -90,6 +90,11 @@ async def test_due_documents_of_all_organizers_are_listed_earliest_first(filled_
     assert await filled_store.due("note", now_ms=30, limit=9) == [SECOND_NOTE]
 
 
+async def test_due_documents_of_omitted_organizers_do_not_count_against_the_limit(filled_store):
+    assert await filled_store.due("note", now_ms=40, limit=1, without=["acme"]) == [OTHER_ORGANIZERS_NOTE]
+    assert await filled_store.due("note", now_ms=40, limit=1, without=["acme", "other"]) == []
+
+
 async def test_next_due_time_is_the_earliest_of_each_kind_that_has_one(filled_store):
     assert await filled_store.next_due(["note", "job", "draft"]) == {"note": 25, "job": 5}
     assert await filled_store.next_due(["note"]) == {"note": 25}

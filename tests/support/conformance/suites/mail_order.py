@@ -173,7 +173,11 @@ async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
     assert await store.pending_details("email", "org") == {OVER_BUDGET: len(kinds), "": len(messages) + 1}
     assert await store.pending_details("email", "other") == {}
     await store.resume("email", now_ms=700)
-    assert await sent_in_rounds(store, now_ms=700) == [deferred, [offers[-1], *messages[:-1]], messages[-1:]]
+    assert await sent_in_rounds(store, now_ms=700) == [
+        [deferred[-1], *deferred[:-1]],
+        [offers[-1], *messages[:-1]],
+        messages[-1:],
+    ]
 
 
 async def test_only_one_concurrent_mail_usage_update_succeeds(

@@ -42,6 +42,7 @@ NO_SYNC_OPTIONS = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need 
 LEASE_MS = 1_000
 EVENTS = ("evt_1", "evt_2")
 PEOPLE = ("anna", "berta")
+MAIL_KINDS = ("letter", "confirmed", "cancelled", "event_changed")  # one of each priority
 WEBHOOK_ENDPOINTS = ("hook_1", "hook_2")
 TARGETS = ("email", *WEBHOOK_ENDPOINTS)
 RATES_PER_S = (0.0, 0.0, 0.7, 3.0, 11.0)
@@ -103,11 +104,11 @@ class RandomOperations:
         expires_ms = self.now_ms + self.random.randrange(3_000) if self._one_in_five() else None
         return Notice(
             notice_id(0, self.seq, recipient, channel),
-            "org",
+            "other" if not is_webhook and self._one_in_five() else "org",
             self.random.choice(EVENTS),
             partition=0,
             seq=self.seq,
-            kind="kind",
+            kind="kind" if is_webhook else self.random.choice(MAIL_KINDS),
             registration=f"reg_{recipient}",
             recipient=recipient,
             channel=channel,

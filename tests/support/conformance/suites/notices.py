@@ -18,7 +18,6 @@ from tests.support.conformance.notice_examples import LEASE_MS, attempt_result, 
 from veltrix.ports.errors import Fenced, Unavailable
 from veltrix.ports.notification.notices import (
     HELD,
-    URGENT_KINDS,
     FanOut,
     Notice,
     Notices,
@@ -111,7 +110,7 @@ async def test_notices_are_claimed_in_order_of_due_time(notices: AdapterUnderTes
     }
 
 
-@pytest.mark.parametrize("kind", sorted(URGENT_KINDS))
+@pytest.mark.parametrize("kind", ["invitation", "letter", "sign_in"])
 async def test_urgent_mails_are_claimed_before_older_mails(notices: AdapterUnderTest[Notices], kind: str):
     urgent = replace(notice(9, created_ms=3_000), kind=kind)
     await enqueue_notices(notices.adapter, *(notice(number, created_ms=2_000) for number in range(5)), urgent)

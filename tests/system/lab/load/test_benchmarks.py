@@ -59,6 +59,22 @@ def test_quick_planner_benchmark_compares_predictions_with_measurements(tmp_path
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("postgres_server")
+def test_a_small_run_measures_the_mail_queue():
+    result = subprocess.run(
+        [sys.executable, "-m", "benchmarks.mail_queue", "--people", "200", "--waiting", "3000"],
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        check=False,
+        env={**os.environ, "COLUMNS": "160"},
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    for expected in ("SQLite, during an audit", "PostgreSQL, during an audit", "mails before a new ticket"):
+        assert expected in result.stdout
+
+
+@pytest.mark.slow
 def test_a_quick_run_measures_notices():
     result = subprocess.run(
         [sys.executable, "-m", "benchmarks.notify", "--quick"],

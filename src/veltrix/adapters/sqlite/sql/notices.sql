@@ -44,6 +44,19 @@ CREATE TABLE notices (
 ) STRICT;
 CREATE INDEX notices_waiting ON notices (CASE channel WHEN 'webhook' THEN recipient ELSE channel END, due_ms)
     WHERE status IN ('pending', 'unknown');
+-- The name of a notice's lane, as in `ports/notification/lanes.py`. A changed index needs a new name.
+CREATE INDEX notices_by_lane ON notices (
+    CASE
+        WHEN kind IN ('invitation', 'letter', 'sign_in') THEN '0 '
+        WHEN kind IN ('addon_promoted', 'confirmed', 'draw_won', 'draw_won_held', 'held', 'hold_extended',
+            'promoted', 'promoted_held', 'received', 'ticket', 'tickets', 'unverified') THEN '1 '
+        WHEN kind IN ('application_lapsed', 'day_cancelled', 'day_moved', 'draw_moved', 'draw_waitlisted',
+            'event_cancelled', 'event_changed', 'event_invitation', 'message', 'reminder', 'slot_moved')
+            THEN '3 '
+        ELSE '2 '
+    END || CASE channel WHEN 'webhook' THEN recipient ELSE channel END || ' ' || organizer,
+    due_ms
+) WHERE status IN ('pending', 'unknown') AND due_ms IS NOT NULL;
 CREATE INDEX notices_in_line
     ON notices (CASE channel WHEN 'webhook' THEN recipient ELSE channel END, event, seq)
     WHERE ordered = 1 AND status IN ('pending', 'attempting', 'unknown');

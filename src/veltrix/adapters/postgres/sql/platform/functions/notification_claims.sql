@@ -113,51 +113,131 @@ BEGIN
 END
 $$;
 
--- Locks up to `p_most` notices that are due for a destination. Those behind an earlier one of their line are
--- put aside (`due_ms` is NULL) until that one ends. A mail that waits for earlier ones of its order is due when
--- they are. The numbers are `MAIL_ORDER_WAIT_MS` and `MAIL_ORDER_CLAIMS_MAX` of `domain/limits.py`.
-CREATE OR REPLACE FUNCTION notification.due(
-    p_target text, p_now_ms bigint, p_most integer
-) RETURNS bigint[] LANGUAGE plpgsql AS $$
+-- How many entries of the notices' indexes this session has read. Only a difference within a transaction has
+-- a meaning.
+CREATE OR REPLACE FUNCTION notification.entries_read() RETURNS bigint LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN (SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid)) FROM pg_index
+        WHERE indrelid = 'notification.notices'::regclass);
+END
+$$;
+
+-- Ends lost attempts and notices that cannot be sent any more. Then returns the lanes that have due notices,
+-- each with its first notice (`l_`), and the number of index entries that all this has read.
+CREATE OR REPLACE FUNCTION notification.due_lanes(
+    p_now_ms bigint, p_lost text, p_held text, p_disabled text, s_name text[], s_hold boolean[], o_hold boolean,
+    OUT entries bigint, OUT l_due_ms bigint[], OUT l_place bigint[], OUT l_name text[], OUT l_target text[]
+) LANGUAGE plpgsql AS $$
 DECLARE
-    v_places bigint[] := '{}';
-    v_after_ms bigint := -9223372036854775807;
-    v_after_place bigint := 0;
-    v_unseen integer;
+    v_entries_before bigint := notification.entries_read();
+    v_lost bigint := notification.lose(p_now_ms, p_lost, p_held, s_name, s_hold, o_hold);
+    v_expired record := notification.expire(p_now_ms);
+    v_dead record;
+BEGIN
+    SELECT coalesce(sum(pending), 0)::bigint AS pending, coalesce(sum(unknown), 0)::bigint AS unknown INTO v_dead
+    FROM notification.targets, notification.end_disabled(name, p_disabled || why) WHERE state = 'disabled';
+    WITH RECURSIVE heads (due_ms, place, name, target) AS (
+        SELECT NULL::bigint, NULL::bigint, '' COLLATE "C", '' COLLATE "C"
+        UNION ALL
+        SELECT following.* FROM heads, LATERAL (
+            SELECT due_ms, place, notification.lane(kind, channel, recipient, organizer),
+                CASE channel WHEN 'webhook' THEN recipient ELSE channel END
+            FROM notification.notices
+            WHERE notification.lane(kind, channel, recipient, organizer) > heads.name
+                AND status IN ('pending', 'unknown') AND due_ms IS NOT NULL
+            ORDER BY 3, due_ms, place LIMIT 1
+        ) following
+    )
+    SELECT array_agg(due_ms), array_agg(place), array_agg(name), array_agg(target)
+    INTO l_due_ms, l_place, l_name, l_target
+    FROM (SELECT * FROM heads WHERE due_ms <= p_now_ms ORDER BY left(name, 1), due_ms) due;
+    entries := notification.entries_read() - v_entries_before;
+    IF v_lost + v_expired.pending + v_expired.unknown + v_dead.pending + v_dead.unknown > 0 THEN
+        PERFORM notification.tally(-v_expired.pending - v_dead.pending, -v_lost, 0, 0,
+            v_lost - v_expired.unknown - v_dead.unknown, 0, v_dead.pending + v_dead.unknown,
+            v_expired.pending + v_expired.unknown);
+    END IF;
+END
+$$;
+
+-- Returns the place of the locked mail `n`, or locks the earlier mail of its order that must leave first.
+-- Returns NULL if neither can be sent; a mail that waits for a later time is then due at that time.
+-- The numbers are `MAIL_ORDER_WAIT_MS` and `MAIL_ORDER_CLAIMS_MAX` of `domain/limits.py`.
+CREATE OR REPLACE FUNCTION notification.first_in_sequence(
+    n notification.notices, p_lane text, p_now_ms bigint
+) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
     v_announcements constant text[] :=  -- as in `domain/mail/budget.py`
-        '{message, reminder, event_changed, event_cancelled, day_moved, day_cancelled, draw_moved}';
-    v_one record;
+        '{message, reminder, event_changed, event_cancelled, day_moved, day_cancelled, slot_moved, draw_moved,
+        draw_waitlisted}';
+    v_is_urgent boolean := left(p_lane, 1) IN ('0', '1');
+    v_order text := coalesce(nullif(n.thread, ''), n.registration);
+    v_blocker record;
 BEGIN
     LOOP
-        v_unseen := p_most - cardinality(v_places);
+        SELECT a.place, greatest(p_now_ms, CASE WHEN a.status <> 'attempting' THEN a.due_ms END) AS until_ms
+        INTO v_blocker FROM (
+            SELECT * FROM notification.notices WHERE registration = v_order AND thread = ''
+            UNION ALL
+            SELECT * FROM notification.notices WHERE thread = v_order AND thread <> ''
+        ) a
+        WHERE (a.created_ms, a.place) < (n.created_ms, n.place)
+            AND CASE WHEN a.channel <> n.channel THEN false  -- inside CASE, so that no other index is chosen
+                WHEN a.recipient <> n.recipient AND a.thread = '' AND n.thread = '' THEN false
+                WHEN a.status = 'pending' AND a.detail = 'it waits for the sending limit'
+                THEN a.kind <> ALL (v_announcements) OR n.kind = ANY (v_announcements)
+                ELSE a.fence < 2 * 120 AND (a.status = 'attempting'
+                    OR a.status IN ('pending', 'unknown') AND a.due_ms <= p_now_ms
+                        + CASE WHEN v_is_urgent AND a.kind = ANY (v_announcements) THEN 0 ELSE 900000 END)
+            END
+        ORDER BY until_ms DESC, a.created_ms, a.place LIMIT 1;
+        EXIT WHEN NOT FOUND;
+        IF v_blocker.until_ms > p_now_ms THEN
+            UPDATE notification.notices SET due_ms = v_blocker.until_ms WHERE place = n.place;
+            RETURN NULL;
+        END IF;
+        SELECT * INTO n FROM notification.notices WHERE place = v_blocker.place FOR UPDATE SKIP LOCKED;
+        IF (n.status IN ('pending', 'unknown') AND n.due_ms <= p_now_ms) IS NOT TRUE THEN
+            RETURN NULL;
+        END IF;
+    END LOOP;
+    RETURN n.place;
+END
+$$;
+
+-- Locks a lane's due notices from (`due_from_ms`, `place_from`) on, and adds them to `places` until that has
+-- `p_total` entries. Also returns where to continue. Notices behind an earlier one of their line are put aside
+-- (`due_ms` is NULL) until that one ends.
+CREATE OR REPLACE FUNCTION notification.due(
+    p_lane text, p_target text, p_now_ms bigint, p_total integer,
+    INOUT places bigint[], INOUT due_from_ms bigint, INOUT place_from bigint
+) LANGUAGE plpgsql AS $$
+DECLARE
+    v_unseen integer;
+    v_one record;
+    v_first bigint;
+BEGIN
+    LOOP
+        v_unseen := p_total - cardinality(places);
         FOR v_one IN
-            SELECT n.place, n.event, n.seq, n.due_ms, n.ordered AND n.status = 'pending' AS in_line,
-                CASE WHEN n.channel <> 'webhook' AND n.joined <> '' THEN (
-                    SELECT max(CASE a.status WHEN 'attempting' THEN n.due_ms ELSE a.due_ms END) FILTER (
-                        WHERE (a.created_ms, a.place) < (n.created_ms, n.place) AND a.channel = n.channel
-                            AND (a.recipient = n.recipient OR a.thread <> '' OR n.thread <> '')
-                            AND CASE WHEN a.status = 'pending' AND a.detail = 'it waits for the sending limit'
-                                THEN a.kind <> ALL (v_announcements) OR n.kind = ANY (v_announcements)
-                                ELSE a.fence < 2 * 120 AND (a.status = 'attempting'
-                                    OR a.status IN ('pending', 'unknown') AND a.due_ms <= p_now_ms + 900000)
-                            END
-                    ) FROM (
-                        SELECT * FROM notification.notices WHERE registration = n.joined AND thread = ''
+            -- Most mails are their order's only open one. Finding that out here saves a statement for each.
+            SELECT n AS notice, place, due_ms, event, seq, ordered AND status = 'pending' AS in_line,
+                channel <> 'webhook' AND (thread <> '' OR registration <> '' AND (
+                    SELECT count(due_ms) FILTER (WHERE channel = n.channel) > 1 FROM (
+                        SELECT * FROM notification.notices WHERE registration = n.registration
                         UNION ALL
-                        SELECT * FROM notification.notices WHERE thread = n.joined AND thread <> ''
+                        SELECT * FROM notification.notices WHERE thread = n.registration AND thread <> ''
                     ) a
-                ) END AS blocked_until_ms
-            FROM (
-                SELECT *, coalesce(nullif(thread, ''), registration) AS joined FROM notification.notices
-                WHERE (CASE channel WHEN 'webhook' THEN recipient ELSE channel END) = p_target
-                    AND due_ms <= p_now_ms AND (due_ms, place) > (v_after_ms, v_after_place)
-                    AND status IN ('pending', 'unknown')
-                ORDER BY due_ms, place LIMIT v_unseen FOR UPDATE SKIP LOCKED
-            ) n
+                )) AS may_wait
+            FROM notification.notices n
+            WHERE notification.lane(kind, channel, recipient, organizer) = p_lane
+                AND due_ms <= p_now_ms AND (due_ms, place) >= (due_from_ms, place_from)
+                AND status IN ('pending', 'unknown')
+            ORDER BY due_ms, place LIMIT v_unseen FOR UPDATE SKIP LOCKED
         LOOP
             v_unseen := v_unseen - 1;
-            v_after_ms := v_one.due_ms;
-            v_after_place := v_one.place;
+            due_from_ms := v_one.due_ms;
+            place_from := v_one.place + 1;
             IF v_one.in_line THEN
                 CONTINUE WHEN NOT pg_try_advisory_xact_lock(notification.line(p_target, v_one.event));
                 IF EXISTS (SELECT FROM notification.notices
@@ -169,50 +249,50 @@ BEGIN
                     CONTINUE;
                 END IF;
             END IF;
-            IF v_one.blocked_until_ms IS NULL THEN
-                v_places := v_places || v_one.place;
-            ELSIF v_one.blocked_until_ms > v_one.due_ms THEN
-                UPDATE notification.notices SET due_ms = v_one.blocked_until_ms WHERE place = v_one.place;
+            v_first := CASE WHEN v_one.may_wait
+                THEN notification.first_in_sequence(v_one.notice, p_lane, p_now_ms) ELSE v_one.place END;
+            IF v_first IS NOT NULL AND v_first <> ALL (places) THEN
+                places := places || v_first;
             END IF;
         END LOOP;
-        EXIT WHEN v_unseen > 0 OR cardinality(v_places) = p_most;
+        EXIT WHEN v_unseen > 0 OR cardinality(places) = p_total;
     END LOOP;
-    RETURN v_places;
 END
 $$;
 
--- Claims due notices, the one due longest first, and returns them as they were before. `s_` are settings of
--- single destinations, `o_` those of all others: how many at once (`most`), how many in a second (`rate`,
--- `burst`), and whether a lost attempt waits for an operator (`hold`).
-CREATE OR REPLACE FUNCTION notification.claim(
-    p_now_ms bigint, p_limit integer, p_lease_ms bigint, p_lost text, p_held text, p_disabled text,
-    s_name text[], s_most integer[], s_rate double precision[], s_burst integer[], s_hold boolean[],
-    o_most integer, o_rate double precision, o_burst integer, o_hold boolean
-) RETURNS SETOF notification.notices LANGUAGE plpgsql AS $$
+-- Claims due notices from the lanes `l_`, in this order. Returns each notice as it was before, with the lane
+-- that it was claimed for and where that lane continues. `s_` are settings of single destinations, `o_` those
+-- of all others: how many at once (`most`), and how many in a second (`rate`, `burst`).
+CREATE OR REPLACE FUNCTION notification.claim_from(
+    p_now_ms bigint, p_limit integer, p_lease_ms bigint,
+    l_due_ms bigint[], l_place bigint[], l_name text[], l_target text[],
+    s_name text[], s_most integer[], s_rate double precision[], s_burst integer[],
+    o_most integer, o_rate double precision, o_burst integer
+) RETURNS TABLE (
+    lane_due_ms bigint, lane_place bigint, lane text, lane_target text, claimed notification.notices
+) LANGUAGE plpgsql AS $$
 DECLARE
-    v_lost bigint;
-    v_expired record;
-    v_ended record;
-    v_dead bigint[] := '{0, 0}';
-    v_from record;
-    v_target text := '';
+    v_target text;
     v_share record;
     v_state notification.targets;
     v_places bigint[] := '{}';
+    v_before integer;
+    v_total integer;
+    v_lane integer;
+    v_due record;
+    v_pending bigint;
 BEGIN
-    v_lost := notification.lose(p_now_ms, p_lost, p_held, s_name, s_hold, o_hold);
-    SELECT * INTO v_expired FROM notification.expire(p_now_ms);
+    FOR v_target IN
+        SELECT target FROM unnest(l_target) WITH ORDINALITY AS l(target, number) GROUP BY 1 ORDER BY min(number)
     LOOP
-        SELECT n.target INTO v_target FROM (
-            SELECT (CASE channel WHEN 'webhook' THEN recipient ELSE channel END) AS target
-            FROM notification.notices WHERE status IN ('pending', 'unknown')
-        ) n WHERE n.target > v_target ORDER BY n.target LIMIT 1;
-        EXIT WHEN NOT FOUND;
+        v_before := cardinality(v_places);
+        EXIT WHEN v_before = p_limit;
         SELECT coalesce(s.most, o_most) AS most, coalesce(s.rate, o_rate) AS rate,
             coalesce(s.burst, o_burst) AS burst INTO v_share
         FROM (SELECT 1) one
         LEFT JOIN unnest(s_name, s_most, s_rate, s_burst) AS s(name, most, rate, burst) ON s.name = v_target;
-        IF v_share.rate > 0 THEN
+        -- An insert would wait for a dispatcher that has changed the row, and that one may wait for this one.
+        IF v_share.rate > 0 AND NOT EXISTS (SELECT FROM notification.targets WHERE name = v_target) THEN
             INSERT INTO notification.targets VALUES (v_target, 'closed', p_now_ms, '', 0, 0, 0, 1)
             ON CONFLICT DO NOTHING;
         END IF;
@@ -222,12 +302,7 @@ BEGIN
             SELECT * INTO v_state FROM notification.targets WHERE name = v_target FOR UPDATE SKIP LOCKED;
             CONTINUE WHEN NOT FOUND;
         END IF;
-        IF v_state.state = 'disabled' THEN
-            SELECT * INTO v_ended FROM notification.end_disabled(v_target, p_disabled || v_state.why);
-            v_dead := ARRAY[v_dead[1] + v_ended.pending, v_dead[2] + v_ended.unknown];
-            CONTINUE;
-        END IF;
-        CONTINUE WHEN v_state.blocked_until_ms > p_now_ms;
+        CONTINUE WHEN v_state.state = 'disabled' OR v_state.blocked_until_ms > p_now_ms;
         IF v_state.state <> 'closed' THEN
             v_share.most := least(v_share.most, 1);
         END IF;
@@ -235,45 +310,51 @@ BEGIN
             v_share.most := least(v_share.most, floor((p_now_ms + v_share.burst * 1000 / v_share.rate
                 - greatest(v_state.paced_ms, p_now_ms)) * v_share.rate / 1000 + 1e-6)::integer);
         END IF;
-        IF v_share.most > 0 THEN
-            v_places := v_places || notification.due(v_target, p_now_ms, least(v_share.most, p_limit));
+        v_total := least(p_limit, v_before + v_share.most);
+        FOREACH v_lane IN ARRAY array_positions(l_target, v_target) LOOP
+            EXIT WHEN cardinality(v_places) >= v_total;
+            v_due := notification.due(
+                l_name[v_lane], v_target, p_now_ms, v_total, v_places, l_due_ms[v_lane], l_place[v_lane]
+            );
+            RETURN QUERY SELECT v_due.due_from_ms, v_due.place_from, l_name[v_lane], v_target, n
+                FROM unnest(v_due.places[cardinality(v_places) + 1:]) WITH ORDINALITY AS d(place, number)
+                JOIN notification.notices n ON n.place = d.place ORDER BY d.number;
+            v_places := v_due.places;
+        END LOOP;
+        CONTINUE WHEN cardinality(v_places) = v_before;
+        IF v_share.rate > 0 THEN
+            UPDATE notification.targets
+            SET paced_ms = greatest(paced_ms, p_now_ms) + (cardinality(v_places) - v_before) * 1000 / v_share.rate
+            WHERE name = v_target;
+        END IF;
+        IF v_state.state <> 'closed' THEN
+            UPDATE notification.targets
+            SET state = 'half_open', blocked_until_ms = p_now_ms + p_lease_ms, version = version + 1
+            WHERE name = v_target;
         END IF;
     END LOOP;
-    SELECT coalesce(array_agg(place ORDER BY due_ms, place), '{}') AS places,
-        count(*) FILTER (WHERE status = 'pending') AS pending,
-        count(*) FILTER (WHERE status = 'unknown') AS unknown, count(*) AS taken
-    INTO v_from FROM (
-        SELECT place, due_ms, status FROM notification.notices WHERE place = ANY (v_places)
-        ORDER BY due_ms, place LIMIT p_limit
-    ) t;
-    IF v_from.taken > 0 THEN
-        RETURN QUERY SELECT n.* FROM unnest(v_from.places) WITH ORDINALITY AS d(place, number)
-            JOIN notification.notices n ON n.place = d.place ORDER BY d.number;
+    IF cardinality(v_places) > 0 THEN
+        SELECT count(*) FILTER (WHERE status = 'pending') INTO v_pending
+        FROM notification.notices WHERE place = ANY (v_places);
         UPDATE notification.notices
         SET status = 'attempting', due_ms = p_now_ms + p_lease_ms, tried_ms = p_now_ms,
             attempts = attempts + 1, fence = fence + 1
-        WHERE place = ANY (v_from.places);
-        UPDATE notification.targets t
-        SET paced_ms = CASE WHEN g.rate > 0
-                THEN greatest(t.paced_ms, p_now_ms) + g.taken * 1000 / g.rate ELSE t.paced_ms END,
-            state = CASE WHEN t.state = 'open' THEN 'half_open' ELSE t.state END,
-            blocked_until_ms = CASE WHEN t.state IN ('open', 'half_open')
-                THEN p_now_ms + p_lease_ms ELSE t.blocked_until_ms END,
-            version = t.version + (t.state IN ('open', 'half_open'))::integer
-        FROM (
-            SELECT n.target, n.taken, coalesce(s.rate, o_rate) AS rate FROM (
-                SELECT (CASE channel WHEN 'webhook' THEN recipient ELSE channel END) AS target,
-                    count(*) AS taken
-                FROM notification.notices WHERE place = ANY (v_from.places) GROUP BY 1
-            ) n LEFT JOIN unnest(s_name, s_rate) AS s(name, rate) ON s.name = n.target
-        ) g WHERE t.name = g.target AND (g.rate > 0 OR t.state IN ('open', 'half_open'));
-    END IF;
-    IF v_from.taken + v_lost + v_expired.pending + v_expired.unknown + v_dead[1] + v_dead[2] > 0 THEN
-        PERFORM notification.tally(-v_from.pending - v_expired.pending - v_dead[1], v_from.taken - v_lost,
-            0, 0, v_lost - v_from.unknown - v_expired.unknown - v_dead[2], 0, v_dead[1] + v_dead[2],
-            v_expired.pending + v_expired.unknown);
+        WHERE place = ANY (v_places);
+        PERFORM notification.tally(-v_pending, cardinality(v_places), 0, 0, v_pending - cardinality(v_places), 0, 0);
     END IF;
 END
+$$;
+
+-- The claim of releases up to 1.0.0, whose processes keep no turns: by priority, and then by due time.
+CREATE OR REPLACE FUNCTION notification.claim(
+    p_now_ms bigint, p_limit integer, p_lease_ms bigint, p_lost text, p_held text, p_disabled text,
+    s_name text[], s_most integer[], s_rate double precision[], s_burst integer[], s_hold boolean[],
+    o_most integer, o_rate double precision, o_burst integer, o_hold boolean
+) RETURNS SETOF notification.notices LANGUAGE sql AS $$
+    SELECT (claimed).*
+    FROM notification.due_lanes(p_now_ms, p_lost, p_held, p_disabled, s_name, s_hold, o_hold),
+        notification.claim_from(p_now_ms, p_limit, p_lease_ms, l_due_ms, l_place, l_name, l_target,
+            s_name, s_most, s_rate, s_burst, o_most, o_rate, o_burst)
 $$;
 
 -- Records results whose fence still holds, with their attempts. Keeps the last `p_kept` attempts of a notice.

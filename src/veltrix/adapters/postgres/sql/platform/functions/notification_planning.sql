@@ -40,9 +40,7 @@ BEGIN
             channel, key_id, created_ms, trace, expires_ms, ordered, due_ms, status, detail)
         SELECT n.id, n.organizer, n.event, n.partition, n.seq, n.kind, n.registration, n.recipient, n.channel,
             n.key_id, n.created_ms, n.trace, n.expires_ms, n.ordered,
-            CASE WHEN n.seq <= h.seq THEN NULL
-                WHEN n.kind IN ('sign_in', 'invitation', 'letter') THEN n.created_ms - 86400000  -- overtake bulk mail
-                ELSE n.created_ms END,
+            CASE WHEN n.seq <= h.seq THEN NULL ELSE n.created_ms END,
             CASE WHEN n.seq <= h.seq THEN 'unknown' ELSE 'pending' END,
             CASE WHEN n.seq <= h.seq THEN h.detail ELSE '' END
         FROM unnest(n_id, n_organizer, n_event, n_partition, n_seq, n_kind, n_registration, n_recipient,
