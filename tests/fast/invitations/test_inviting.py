@@ -12,6 +12,7 @@ from tests.support.invitations import ADA, GRACE, PAID, InvitingOrganizer, invit
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
 from tests.support.platform import fast_settings, order_body
+from tests.support.registrations.retention import advance_past_event
 from veltrix.domain import limits
 from veltrix.invitations import sending
 from veltrix.ports.errors import Unavailable
@@ -404,10 +405,10 @@ async def test_event_cancellation_is_mailed_to_invitees_who_have_not_answered():
 
 
 @in_simulated_time
-async def test_invitations_are_deleted_when_answer_retention_ends(monkeypatch):
+async def test_invitations_are_deleted_when_answer_retention_ends():
     async with inviting_organizer(answers_kept_days=1) as inviter:
         link = await inviter.invite()
-        monkeypatch.setattr("veltrix.organizers.privacy.answer_retention.answers_expire_ms", lambda _: 0)
+        await advance_past_event(inviter.platform, days=2)
         await inviter.platform.service.features.answer_deletion.start_due_jobs()
         await asyncio.sleep(15)
         assert await inviter.answers() == {}

@@ -135,6 +135,7 @@ async def _camp(platform: RemotePlatform) -> None:
     created = await platform.api("", "POST", f"/v1/events/{event}/registrations", body)
     platform.record_example("", ref=created["link"], question="card")
     platform.read_later("", blank["blank_form"])
+    platform.read_later("owner", f"/console/events/{event}/settings/blank-form?row=card")
     platform.read_later("", f"/r/{created['link']}/change", has=["file.pdf"])
 
 

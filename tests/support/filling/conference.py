@@ -244,6 +244,7 @@ async def _series(platform: RemotePlatform) -> None:
     ada = await platform.register_guest(event, "Ada Potter", "seat")
     platform.record_example("", organizer="acme", series=series)
     platform.read_later("", f"/e/acme/{series}", f"/r/{ada['link']}", has=["Pottery"])
+    platform.read_later("", f"/r/{ada['link']}/dates/cancel")
 
     async def has_all_dates() -> bool:
         return not (await platform.api("acme", "GET", f"/v1/series/{series}"))["unmade"]

@@ -113,6 +113,7 @@ async def _other_events(platform: RemotePlatform) -> dict[str, str]:
     draft = await platform.create_event("acme", "draft", opened=False, venue="Not decided")
     link = (await platform.api("acme", "POST", f"/v1/events/{draft}/preview"))["url"]
     platform.read_later("", urlsplit(link).path, has=["Not decided"])
+    platform.read_later("owner", f"/console/events/{draft}/days/plan")
     soon = datetime.now(UTC) + timedelta(minutes=1)
     times = [moment.strftime("%Y-%m-%dT%H:%M") for moment in (soon, soon + timedelta(minutes=1))]
     ended = await platform.create_event(

@@ -80,7 +80,7 @@ def is_api(path: str) -> bool:
 
 def _mailed_paths(platform: RemotePlatform) -> Iterator[str]:
     """Yield the path of every link in the sent mails."""
-    for text in platform.mails().values():
+    for _, text in sorted(platform.mails().items()):
         mail = Parser(policy=policy.default).parsestr(text)
         body = mail.get_body(("plain",))
         yield from re.findall(rf"{re.escape(URL)}(/[^\s<>]+)", body.get_content())

@@ -1,0 +1,69 @@
+"""Every page, API operation and background task costs the same when the past is ten times as long."""
+
+import pytest
+
+from tests.support.growth.comparison import LONG_EVENTS, SHORT_EVENTS, Costs, growth
+from tests.support.growth.exceptions import EXCEPTIONS
+from tests.support.growth.history import build_history
+from tests.support.growth.installation import run_on_virtual_time
+from tests.support.growth.pages import linked_routes
+from tests.support.growth.workloads import WORKLOADS, measure
+from tests.support.platform import Platform
+from veltrix.adapters.memory import MemoryMembers
+from veltrix.ports.registration import ConsolePorts
+
+pytestmark = pytest.mark.machine_date  # each workload sets the clock itself
+
+
+@pytest.fixture(scope="module")
+def costs(tmp_path_factory) -> dict[str, list[Costs]]:
+    """The costs of each workload on the short and on the long history."""
+    histories = {events: tmp_path_factory.mktemp("history") for events in (SHORT_EVENTS, LONG_EVENTS)}
+    for events, directory in histories.items():
+        run_on_virtual_time(build_history(directory, events))
+    return {
+        name: [measure(workload, directory) for directory in histories.values()]
+        for name, workload in WORKLOADS.items()
+    }
+
+
+def test_only_the_exceptions_grow_with_the_past(costs):
+    grown = [
+        f"{name} in {workload}: {unit} {description}"
+        for workload, pair in costs.items()
+        for name, unit, description in growth(*pair)
+        if name not in EXCEPTIONS or unit not in EXCEPTIONS[name].measures
+    ]
+    assert not grown, "\n".join(grown)
+
+
+def test_every_exception_still_grows(costs):
+    """This also proves that growth is noticed."""
+    grown = {name for pair in costs.values() for name, _, _ in growth(*pair, ratio_max=1)}
+    assert sorted(EXCEPTIONS.keys() - grown) == []
+
+
+def test_every_page_and_operation_is_measured(costs):
+    """Add a missing operation to a scenario, and pass a missing page to `read_later` in the sample data."""
+    router = Platform(console=ConsolePorts(MemoryMembers())).service.app.paths
+    expected = {f"GET {route}" for route in linked_routes(router)} | {
+        f"{method} {route.path}"
+        for route in router.routes
+        for method, operation in route.operations.items()
+        if operation.documented
+    }
+    measured = {name for short, long in costs.values() for name in short.keys() & long.keys()}
+    assert sorted(expected - measured) == []
+
+
+def test_periodic_tasks_of_all_services_are_measured(costs):
+    _, long = costs["quiet_week"]
+    for task in (
+        "registration/answers",
+        "registration/tasks",
+        "ticker",
+        "notification/dispatcher",
+        "Checker.run",
+    ):
+        (cost,) = long[f"task {task}"]
+        assert cost.statements.total() > 1, task

@@ -1,0 +1,43 @@
+"""What may grow with the past, and why. A reason that begins with "Avoidable" describes a known fault."""
+
+from typing import NamedTuple
+
+STEPS = ("steps",)
+ROWS = (*STEPS, "rows")
+STATEMENTS = (*ROWS, "statements")
+
+
+class Growth(NamedTuple):
+    measures: tuple[str, ...]
+    reason: str
+
+
+_PERSON = Growth(ROWS, "Each event hashes an address under its own key, so each event's key is read.")
+_TOTALS = Growth(
+    ROWS, "Avoidable: the journal returns totals for each event with money, even if it is settled."
+)
+
+EXCEPTIONS = {
+    "GET /console": Growth(STEPS, "The number of past events is counted in an index."),
+    "GET /v1/search": Growth(STATEMENTS, "It searches all events."),
+    "GET /v1/facts": Growth(ROWS, "It reads one page of facts, which the short history does not fill."),
+    "GET /v1/people/export": _PERSON,
+    "GET /console/events/{event}/people/{registration}/data": _PERSON,
+    "SQL GROUP BY terms": Growth(STEPS, "A bank transfer can name any event, so all event ids are read."),
+    "task partition/0": Growth(ROWS, "After a start, all command ids are loaded into a Bloom filter."),
+    "task notification/planner": Growth(STEPS, "An erasure indexes the notices since the previous erasure."),
+    "GET /v1/journal/totals": _TOTALS,
+    "GET /console/finances": _TOTALS,
+    "GET /console/finances/open": _TOTALS,
+    "SQL GROUP BY iban": Growth(STEPS, "Avoidable: the organizer's IBANs come from an index of all events."),
+    "SQL FROM notices WHERE place < ? AND place >= ? AND organizer = ?": Growth(
+        STEPS, "Avoidable: lists of notices have no index by event or by endpoint."
+    ),
+    "task jobs/invoice_books": Growth(
+        STATEMENTS, "Avoidable: the books of a month replay the whole journal, and load every invoiced order."
+    ),
+    "task registration/erased-people": Growth(
+        ROWS, "Avoidable: the search index rereads all of an organizer's notes for an event that has none."
+    ),
+}
+"""By route, by task, or by a part of a statement that several of them run."""
