@@ -27,13 +27,14 @@ from veltrix.lab.simulator.shop import Shop
 from veltrix.lab.simulator.topics import SimReplies
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
+from veltrix.ports.registration import ConsolePorts
 from veltrix.server.service import RegistrationService
 from veltrix.wallets.pass_content import WalletPassContent
 from veltrix.web.authentication import new_api_key
 
 SERVICES = ("registration", "processing", "notification")
-_LISTED_KINDS = ("stall-", "unresolved_refund")
-"""These records are no work: their due time only sorts them in a list, as does a time before the season."""
+_NO_WORK_KINDS = ("stall-", "unresolved_refund", "task_review")
+"""No worker looks for these records by their due time. Nor does any for a time before the season."""
 _WEEKLY_REFRESHES = dict.fromkeys(("PRELOAD_ALL_S", "MONITOR_INTERVAL_S", "NOTICE_GAUGE_S"), 7 * 86_400)
 """Refreshing the pages' caches and the metrics after every skip would double a season's CPU time."""
 
@@ -94,6 +95,7 @@ class Installation(Cluster):
             lambda: patch.multiple(limits, **_WEEKLY_REFRESHES),
         ]
         self.shop, self.wallet = Shop(self), Wallet()
+        self.console = ConsolePorts(self.shop.members)  # only then are the tasks reviewed after a restart
         provider = self.shop.providers["stripe"]
         provider.intercepted = lambda _interceptor: provider  # the only method that is no remote call
         self.servers = self.engines.servers | self.shop.servers
@@ -131,6 +133,11 @@ class Installation(Cluster):
         for waiters in self.loop._timeout_waiters.values():
             for index, (until_s, *waiter) in enumerate(list(waiters)):
                 waiters[index] = (until_s + seconds, *waiter)
+        # The tasks' periodic review counts only played time, because it is too costly to follow every skip.
+        for service in filter(None, (host.service for host in self.hosts_of("registration"))):
+            reviews_due_ms = service.features.tasks.notifier._due_ms
+            for organizer in reviews_due_ms:
+                reviews_due_ms[organizer] += round(seconds * 1000)
 
     def stored_work(self) -> list[tuple[float, str, str]]:
         """Return the due time (by the loop's clock), kind and id of all stored work, the earliest first."""
@@ -138,7 +145,7 @@ class Installation(Cluster):
 
     def _due_times(self) -> Iterator[tuple[int, str, str]]:
         for document in self.shop.stored_documents._documents.values():
-            if document.due_ms > SIMULATION_START_MS and not document.kind.startswith(_LISTED_KINDS):
+            if document.due_ms > SIMULATION_START_MS and not document.kind.startswith(_NO_WORK_KINDS):
                 yield document.due_ms, document.kind, document.id
         for entry in self.engines.notices._open_entries.values():
             if entry.due_ms is not None:
