@@ -36,7 +36,6 @@ from veltrix.web.requests import HttpRequest, JsonResponse
 _ROUTE: Final = "POST /v1/events/{event}/check-ins"
 # Extracts the device and the time from the detail of an `already_checked_in` refusal.
 _EARLIER_CHECK_IN: Final = re.compile(r"checked in (?:by (\S+) )?at (\d+)")
-# The most events that are searched for a ticket that is not valid for the scanned event.
 _SCAN_MAX_CHARS: Final = 500
 
 

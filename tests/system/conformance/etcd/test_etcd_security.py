@@ -65,6 +65,7 @@ def settings_for(cluster: EtcdCluster, certificates: Path) -> EtcdSettings:
         ca_file=certificates / "authority.pem",
         certificate_file=certificates / "client.pem",
         key_file=certificates / "client.key",
+        call_timeout_s=HANG_TIMEOUT_S,  # a login computes a slow hash
     )
 
 
