@@ -27,7 +27,7 @@ from veltrix.invoices.layout import render_input_of
 from veltrix.invoices.monthly_report import ReportDocument
 from veltrix.invoices.operations import InvoiceOperations
 from veltrix.invoices.pdf import InvoiceRenderInput, render_pdfs
-from veltrix.jobs.files import ArchiveBuffer, TemporaryFiles
+from veltrix.jobs.files import ANY_EVENT, ArchiveBuffer, TemporaryFiles
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.organizers.bulk.job_operations import AccountingProgress, JobOut, job_created
 from veltrix.payments.bank.unmatched_payments import UnmatchedPaymentStore
@@ -103,6 +103,7 @@ class AccountingExport:
         params = context.params
         progress = context.progress
         language = language_of(context.job.language)
+        erasures = await self._files.erasure_count(context.organizer, ANY_EVENT)
         # Reading a past month also closes it. The job is throttled, so that it does not delay requests.
         books = await self._reader.read(context.organizer, params.month, context.throttle)
         if books is None:
@@ -130,7 +131,7 @@ class AccountingExport:
                 name, content_type = f"{params.month}.xlsx", xlsx_export.XLSX
                 content = xlsx_export.chunks(workbook)
             progress.file = await self._files.write(
-                context.organizer, event="", name=name, content_type=content_type, content=content
+                context.organizer, ANY_EVENT, name, content_type, content, erasures
             )
         return None
 

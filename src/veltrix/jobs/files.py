@@ -74,12 +74,21 @@ class TemporaryFiles:
         self._erasures = RecordStore(documents, signer, entropy, "file-erasures", int)
 
     async def write(
-        self, organizer: str, event: str, name: str, content_type: str, content: AsyncIterator[bytes]
+        self,
+        organizer: str,
+        event: str,
+        name: str,
+        content_type: str,
+        content: AsyncIterator[bytes],
+        erasures: int | None = None,
     ) -> StoredFile:
         """Store a file. Raises `Problem` unavailable if a person was erased meanwhile; the caller should
-        retry."""
+        retry. If the content was read before this call, pass the `erasure_count` from before that read.
+        """
+        assert event, "no erasure would delete the file"
         now_ms = self._clock.now_ms()
-        erasures = await self._erasure_count(organizer, event)
+        if erasures is None:
+            erasures = await self.erasure_count(organizer, event)
         expires_ms = now_ms + limits.FILE_KEPT_DAYS * limits.DAY_MS
         file = StoredFile(
             self._entropy.token(16).hex(), event, name, content_type, parts=0, size=0, expires_ms=expires_ms
@@ -101,7 +110,7 @@ class TemporaryFiles:
                 del buffer[:_PART_BYTES]
         if buffer:
             await store(bytes(buffer))
-        if await self._erasure_count(organizer, event) != erasures:
+        if await self.erasure_count(organizer, event) != erasures:
             for number in range(file.parts):
                 await self._parts.remove(organizer, f"{file.id}.{number}")
             raise Problem("unavailable")
@@ -137,7 +146,7 @@ class TemporaryFiles:
         await self._erasures.put(organizer, event, counter, erasure_count, now_ms, expires_ms=expires_ms)
         await self._documents.forget(organizer, event_files_subject(event))
 
-    async def _erasure_count(self, organizer: str, event: str) -> int:
+    async def erasure_count(self, organizer: str, event: str) -> int:
         """The number of recent erasures in an event. `write` compares it before and after writing."""
         counter = await self._erasures.get(organizer, event)
         return 0 if counter is None else counter.value
