@@ -5,9 +5,7 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import urlencode
 
-from veltrix.console.common.member_events import (
-    menu_events,
-)
+from veltrix.console.common.member_events import menu_events
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page
 from veltrix.organizers.audit_log import AuditPage
 from veltrix.ports.access import Scope

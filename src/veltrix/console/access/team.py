@@ -13,9 +13,7 @@ from typing import Any, Final
 from veltrix.console.access.member_operations import MemberOut, MemberPage, SignInLink
 from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import text_of
-from veltrix.console.common.member_events import (
-    menu_events,
-)
+from veltrix.console.common.member_events import menu_events
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.door.access import DoorLinkList

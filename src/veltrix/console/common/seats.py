@@ -11,10 +11,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from veltrix.console.common.events import text_of
-from veltrix.console.common.member_events import (
-    member_query,
-    read_events,
-)
+from veltrix.console.common.member_events import member_query, read_events
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES

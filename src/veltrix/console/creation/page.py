@@ -24,10 +24,7 @@ from markupsafe import Markup
 from veltrix.console.common.event_days import split_into_days
 from veltrix.console.common.events import localize_text
 from veltrix.console.common.forms import CURRENCIES, unique_key
-from veltrix.console.common.member_events import (
-    member_query,
-    read_events,
-)
+from veltrix.console.common.member_events import member_query, read_events
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.seats import SavedHall, saved_halls
 from veltrix.console.creation.event_kinds import EVENT_KINDS, ONE_EVENT, Blueprint, KindForm, date_fields

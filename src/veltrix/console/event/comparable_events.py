@@ -5,10 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import datetime
 
-from veltrix.console.common.member_events import (
-    member_query,
-    read_events,
-)
+from veltrix.console.common.member_events import member_query, read_events
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus

@@ -16,11 +16,7 @@ import msgspec
 
 from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.events import is_paid, text_of
-from veltrix.console.common.member_events import (
-    listed_event,
-    member_query,
-    read_events,
-)
+from veltrix.console.common.member_events import listed_event, member_query, read_events
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page
 from veltrix.console.common.sale_status import Occupancy, occupancy_of
 from veltrix.console.event.tasks import task_line

@@ -17,9 +17,7 @@ import msgspec
 
 from veltrix.console.common.events import text_of
 from veltrix.console.common.invoice_details import document_words, invoice_details
-from veltrix.console.common.member_events import (
-    current_events,
-)
+from veltrix.console.common.member_events import current_events
 from veltrix.console.common.origins import origin_of, with_origin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.money.books import start_accounting_export

@@ -17,9 +17,7 @@ import msgspec
 
 from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import is_paid, text_of
-from veltrix.console.common.member_events import (
-    current_events,
-)
+from veltrix.console.common.member_events import current_events
 from veltrix.console.common.origins import origin_of, with_origin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.provider_limits import refused_price_text

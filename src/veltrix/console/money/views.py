@@ -5,9 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.console.common.events import read_event, text_of
-from veltrix.console.common.member_events import (
-    menu_events,
-)
+from veltrix.console.common.member_events import menu_events
 from veltrix.console.common.pages import Visitor
 from veltrix.schemas.countries import country_names
 from veltrix.schemas.events import EventOut

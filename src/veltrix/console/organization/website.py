@@ -6,9 +6,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.console.common.member_events import (
-    current_events,
-)
+from veltrix.console.common.member_events import current_events
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
