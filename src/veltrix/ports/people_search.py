@@ -219,7 +219,7 @@ class PeopleSearch(Protocol):
         ...
 
     async def refresh(self) -> None:
-        """Apply all changes now, so that erased people leave the memory. Raises `Unavailable`."""
+        """Apply all new facts now, so that erased people leave the memory. Raises `Unavailable`."""
         ...
 
     async def close(self) -> None:

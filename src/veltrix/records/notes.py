@@ -83,6 +83,11 @@ class NoteStore:
     async def has_any(self, organizer: str, event: str) -> bool:
         return bool(await self._records.page(organizer, limit=1, event=event))
 
+    async def last_change_ms(self, organizer: str) -> int:
+        """Return the time of the newest change in any event, or 0."""
+        newest = await self._records.page(organizer, limit=1)
+        return newest[0].document.created_ms if newest else 0
+
     async def changes(self, organizer: str, registration: str) -> list[NoteChange]:
         """Return all changes of a note, the newest first."""
         limit = limits.NOTE_CHANGES_KEPT

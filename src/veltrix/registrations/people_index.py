@@ -162,7 +162,8 @@ class PeopleIndex:
         return guests
 
     async def refresh(self) -> None:
-        await self._catch_up(list(self._events))
+        async with self._update_lock:
+            await self._catch_up_on_facts(self._events)
 
     async def close(self) -> None:
         for index in self._events.values():
@@ -197,7 +198,10 @@ class PeopleIndex:
                     async for page in registration_pages(self._queries, Filter(event), _BATCH_SIZE):
                         await self._index_registrations(index, page)
                         self._evict()
+                    # A search of all events continues from this time, even if this event has no notes.
+                    last_change_ms = await self._notes.last_change_ms(view.event.organizer)
                     await self._read_notes(view.event.organizer, {event: index})
+                    index.last_note_change_ms = last_change_ms
                 await self._apply_facts(partition_of(event), {event: index})
         except Exception:
             self._events.pop(event, None)  # the next request tries again
@@ -218,27 +222,31 @@ class PeopleIndex:
         head = await self._queries.head(partition)
         return 0 if head is None else head.next_seq - 1
 
-    async def _catch_up(self, events: Iterable[str]) -> None:
+    async def _catch_up(self, events: Sequence[str]) -> None:
         """Apply new note changes and facts to those events that are loaded, reading each change once."""
         async with self._update_lock:
             by_organizer = defaultdict[str, dict[str, _EventIndex]](dict)
-            by_partition = defaultdict[int, dict[str, _EventIndex]](dict)
             for event in events:
-                if (index := self._events.get(event)) and index.is_loaded:
-                    by_partition[partition_of(event)][event] = index
-                    if index.event:
-                        by_organizer[index.event.organizer][event] = index
+                if (index := self._events.get(event)) and index.is_loaded and index.event:
+                    by_organizer[index.event.organizer][event] = index
             for organizer, indexes in by_organizer.items():
                 await self._read_notes(organizer, indexes)
-            for partition, indexes in by_partition.items():  # second, because erasures also remove notes
-                last_seq = await self._last_seq(partition)
-                for event, index in list(indexes.items()):
-                    if last_seq - index.last_fact_seq > limits.SEARCH_REPLAYED_FACTS_MAX + index.rows:
-                        del indexes[event]
-                        self._events.pop(event, None)
-                if any(index.last_fact_seq < last_seq for index in indexes.values()):
-                    await self._apply_facts(partition, indexes)
-                    self._evict()
+            await self._catch_up_on_facts(events)
+
+    async def _catch_up_on_facts(self, events: Iterable[str]) -> None:
+        by_partition = defaultdict[int, dict[str, _EventIndex]](dict)
+        for event in events:
+            if (index := self._events.get(event)) and index.is_loaded:
+                by_partition[partition_of(event)][event] = index
+        for partition, indexes in by_partition.items():
+            last_seq = await self._last_seq(partition)
+            for event, index in list(indexes.items()):
+                if last_seq - index.last_fact_seq > limits.SEARCH_REPLAYED_FACTS_MAX + index.rows:
+                    del indexes[event]
+                    self._events.pop(event, None)
+            if any(index.last_fact_seq < last_seq for index in indexes.values()):
+                await self._apply_facts(partition, indexes)
+                self._evict()
 
     async def _read_notes(self, organizer: str, indexes: Mapping[str, _EventIndex]) -> None:
         only_event = next(iter(indexes)) if len(indexes) == 1 else ""
@@ -277,6 +285,8 @@ class PeopleIndex:
             if fact.registration and fact.kind is not FactKind.REGISTRATION_REFUSED:
                 changed[fact.registration.id] = fact.registration
         await self._index_registrations(index, changed.values())
+        if index.event:  # an erasure can only clear the notes that have been read
+            await self._read_notes(index.event.organizer, {index.event.id: index})
         for numbered in facts:
             self._apply_erasure(index, numbered)
 

@@ -1,5 +1,8 @@
 """Organizers' notes and tags about registrations."""
 
+import asyncio
+from unittest.mock import patch
+
 from tests.support.platform import order_body, running_platform
 from tests.support.registrations.erasure import erase
 from veltrix.ports.documents import Selection
@@ -48,6 +51,25 @@ async def test_notes_and_tags_are_found_and_exported():
         rows = (await platform.organizer.get(f"/v1/events/{event}/export?format=csv")).text.splitlines()
         assert ",note,tags," in rows[0]
         assert ',Arrives late,"VIP, press",' in rows[1]
+
+
+async def test_the_index_of_events_without_notes_reads_only_recent_notes():
+    async with running_platform() as platform:
+        past, first, second = [await platform.open_event() for _ in range(3)]
+        old, new = [(await platform.register(event)).json()["registration"]["id"] for event in (past, first)]
+        for number in range(12):  # more than the first page
+            await change_note(platform, old, text=str(number))
+            await asyncio.sleep(6)
+        notes = platform.service.foundation.stores.notes
+        index = PeopleIndex(platform.ledger, platform.vault, notes)
+        await index.search([first, second], "ada")
+        await change_note(platform, new, tags=["VIP"])
+        with patch.object(notes._records, "page", wraps=notes._records.page) as read_page:
+            await index.refresh()
+            read_page.assert_not_called()
+            await index.search([first, second], "ada")
+        assert read_page.call_count == 1
+        assert (await index.totals(first)).tags == {"VIP": 1}
 
 
 async def test_only_organizers_see_notes():

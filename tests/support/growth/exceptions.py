@@ -29,15 +29,8 @@ EXCEPTIONS = {
     "GET /v1/journal/totals": _TOTALS,
     "GET /console/finances": _TOTALS,
     "GET /console/finances/open": _TOTALS,
-    "SQL GROUP BY iban": Growth(STEPS, "Avoidable: the organizer's IBANs come from an index of all events."),
-    "SQL FROM notices WHERE place < ? AND place >= ? AND organizer = ?": Growth(
-        STEPS, "Avoidable: lists of notices have no index by event or by endpoint."
-    ),
     "task jobs/invoice_books": Growth(
         STATEMENTS, "Avoidable: the books of a month replay the whole journal, and load every invoiced order."
-    ),
-    "task registration/erased-people": Growth(
-        ROWS, "Avoidable: the search index rereads all of an organizer's notes for an event that has none."
     ),
 }
 """By route, by task, or by a part of a statement that several of them run."""

@@ -390,7 +390,9 @@ def _filter_to_sql(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
         add("status = ANY (?::text[])", sorted(notice_filter.statuses))
         if notice_filter.statuses <= FAILED:
             parts.append(_HAS_FAILED)
-    if notice_filter.target is not None:
+    if notice_filter.endpoint:
+        add("channel = 'webhook' AND recipient = ?", notice_filter.endpoint)
+    elif notice_filter.target is not None:
         add(f"{_TARGET_EXPRESSION} = ?", notice_filter.target)
     if notice_filter.outcome is not None:
         attempts_query = "SELECT FROM notification.attempts a WHERE a.place = notices.place AND a.outcome = ?"

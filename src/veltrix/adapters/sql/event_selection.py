@@ -14,6 +14,16 @@ _SORT_KEYS: Final = {
     EventOrder.FIRST_CREATED: ("created_ms", "ASC"),
     EventOrder.LAST_CREATED: ("created_ms", "DESC"),
 }
+_LAST_OF_EACH_VALUE: Final = """id IN (
+WITH RECURSIVE traits (trait) AS (
+    SELECT min({column}) FROM {table} WHERE {where}
+    UNION ALL
+    SELECT (SELECT min({column}) FROM {table} WHERE {where} AND {column} > trait)
+    FROM traits WHERE trait IS NOT NULL
+)
+SELECT (SELECT max(id) FROM {table} WHERE {where} AND {column} = trait) FROM traits
+)"""
+"""Jumps from value to value in the column's index, whereas `GROUP BY` would visit every event."""
 
 
 class EventSelection:
@@ -70,7 +80,7 @@ class EventSelection:
         if query.having:
             conditions += f" AND {query.having} IS NOT NULL"
             if query.distinct:
-                return f"id IN (SELECT max(id) FROM {self._table} WHERE {conditions} GROUP BY {query.having})"
+                return _LAST_OF_EACH_VALUE.format(column=query.having, table=self._table, where=conditions)
         return conditions
 
     def _bind(self, value: object) -> str:

@@ -142,12 +142,18 @@ class SqliteDeliveries(FileStore):
     async def search(self, wanted: NoticeFilter, before: int | None, limit: int) -> list[Delivery]:
         """Return matching notices, newest first. The scan runs in chunks, so that other tasks can run."""
         condition, values = _condition(wanted)
+        is_indexed = bool(wanted.ids or wanted.registration or _only_failed(wanted))
+        # These redundant conditions select a partial index, unless a narrower index applies.
+        if wanted.endpoint and not is_indexed:
+            condition += " AND channel = 'webhook' AND recipient = ?"
+            values.append(wanted.endpoint)
+        elif wanted.event and not is_indexed:
+            condition += " AND event <> ''"
         deliveries: list[Delivery] = []
         async with self._snapshots.scan() as connection:
             if before is None:
                 row = connection.execute("SELECT coalesce(max(place), 0) + 1 FROM notices").fetchone()
                 before = int(row[0])
-            is_indexed = bool(wanted.ids or wanted.registration or _only_failed(wanted))
             while before > 1 and len(deliveries) < limit:
                 chunk_start = 1 if is_indexed else max(1, before - _SCAN_CHUNK_ROWS)
                 rows = connection.execute(

@@ -14,6 +14,7 @@ from enum import StrEnum
 from typing import Any, Final, Protocol
 
 from veltrix.domain.circuit_breakers import Target
+from veltrix.domain.identifiers import ENDPOINT
 from veltrix.domain.mail.budget import Usage
 from veltrix.domain.mail.kinds import NoticeKind, spec_of
 from veltrix.domain.mail.spec import Source
@@ -380,6 +381,11 @@ class NoticeFilter:
     """Whether to select only notices that wait for an operator."""
     outcome: SendOutcome | None = None
     """An outcome that some attempt must have had, whatever the notice's status. Not for admin actions."""
+
+    @property
+    def endpoint(self) -> str | None:
+        """The target, if it is a webhook endpoint."""
+        return self.target if self.target and self.target.startswith(ENDPOINT) else None
 
 
 @dataclass(slots=True)

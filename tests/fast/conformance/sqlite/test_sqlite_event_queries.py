@@ -30,7 +30,7 @@ async def test_a_change_by_an_earlier_release_is_indexed_on_opening(tmp_path):
     await ledger.close()
 
 
-def steps_of_first_page(query: EventQuery, past_events: int) -> int:
+def steps_of_first_page(query: EventQuery, past_events: int, *, share_traits: bool = False) -> int:
     steps = []
     with closing(sqlite3.connect(":memory:")) as connection:
         connection.executescript(layout("ledger").script)
@@ -40,6 +40,8 @@ def steps_of_first_page(query: EventQuery, past_events: int) -> int:
             "VALUES (?1, 0, 'org_1', ?1, 'ended', 1, '', ?1, ?1, ?1, x'', ?1, 0, ?1)",
             [(number,) for number in range(past_events)],
         )
+        if share_traits:
+            connection.execute("UPDATE events SET iban = id % 2, hall_hash = id % 2")
         selection = EventSelection(query, "events", "json_each")
         statement = selection.page("SELECT id FROM events e", "", 5, 0).replace("$", "?")
         connection.set_progress_handler(lambda: steps.append(1), 1)
@@ -65,3 +67,10 @@ def steps_of_first_page(query: EventQuery, past_events: int) -> int:
 def test_the_work_for_a_page_does_not_grow_with_past_events(conditions):
     query = EventQuery("org_1", **conditions)
     assert steps_of_first_page(query, 500) == steps_of_first_page(query, 50)
+
+
+@pytest.mark.parametrize("trait", [EventTrait.BANK_ACCOUNT, EventTrait.SEATING_PLAN])
+def test_the_work_for_distinct_values_does_not_grow_with_the_events_that_share_them(trait):
+    query = EventQuery("org_1", having=trait, distinct=True)
+    short, long = (steps_of_first_page(query, events, share_traits=True) for events in (100, 1_000))
+    assert long == short

@@ -53,8 +53,8 @@ CREATE INDEX events_by_reminder ON events (partition, remind_ms) WHERE remind_ms
 CREATE INDEX events_by_start ON events (organizer, status, first_start_ms DESC, id, archived);
 CREATE INDEX events_by_status_and_end ON events (organizer, status, ends_ms);
 CREATE INDEX events_by_creation ON events (organizer, created_ms, id, status);
-CREATE INDEX events_by_iban ON events (organizer, status, iban, id) WHERE iban IS NOT NULL;
-CREATE INDEX events_by_hall ON events (organizer, status, hall_hash, id) WHERE hall_hash IS NOT NULL;
+CREATE INDEX events_by_iban ON events (organizer, iban, id, status) WHERE iban IS NOT NULL;
+CREATE INDEX events_by_hall ON events (organizer, hall_hash, id, status) WHERE hall_hash IS NOT NULL;
 CREATE INDEX events_asking_permission ON events (organizer, status, first_start_ms DESC, id, asks_permission)
     WHERE asks_permission IS NOT NULL;
 CREATE INDEX events_by_answers_due ON events (organizer, status, answers_due_ms)

@@ -67,6 +67,9 @@ CREATE INDEX notices_failed ON notices (status)
     WHERE status IN ('refused', 'dead', 'expired', 'suppressed');
 CREATE INDEX notices_failed_of_event ON notices (event, status)
     WHERE status IN ('refused', 'dead', 'expired', 'suppressed');
+-- Only lists repeat these conditions, so that claims keep to the indexes of open notices.
+CREATE INDEX notices_of_event ON notices (event) WHERE event <> '';
+CREATE INDEX notices_of_endpoint ON notices (recipient) WHERE channel = 'webhook';
 CREATE INDEX notices_of_registration ON notices (registration);
 CREATE INDEX notices_of_thread ON notices (thread) WHERE thread <> '';
 CREATE INDEX notices_unsent ON notices (organizer) WHERE detail = 'not sent: only written to a file';

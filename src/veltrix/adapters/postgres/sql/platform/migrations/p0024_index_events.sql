@@ -14,9 +14,9 @@ CREATE INDEX IF NOT EXISTS events_by_status_and_end
 CREATE INDEX IF NOT EXISTS events_by_creation
     ON ledger.events (organizer, created_ms, id, status);
 CREATE INDEX IF NOT EXISTS events_by_iban
-    ON ledger.events (organizer, status, iban, id) WHERE iban IS NOT NULL;
+    ON ledger.events (organizer, iban, id, status) WHERE iban IS NOT NULL;
 CREATE INDEX IF NOT EXISTS events_by_hall
-    ON ledger.events (organizer, status, hall_hash, id) WHERE hall_hash IS NOT NULL;
+    ON ledger.events (organizer, hall_hash, id, status) WHERE hall_hash IS NOT NULL;
 CREATE INDEX IF NOT EXISTS events_asking_permission
     ON ledger.events (organizer, status, first_start_ms DESC, id, asks_permission)
     WHERE asks_permission IS NOT NULL;

@@ -11,3 +11,7 @@ CREATE INDEX IF NOT EXISTS decisions_unhashed ON ledger.decisions (event)
 -- Finds the mails that did not reach an event's guests, for its summary.
 CREATE INDEX IF NOT EXISTS notices_failed_of_event ON notification.notices (event, place)
     WHERE status IN ('refused', 'dead', 'expired', 'suppressed');
+
+-- List the notices of an event or of a webhook endpoint.
+CREATE INDEX IF NOT EXISTS notices_of_event ON notification.notices (organizer, event, place);
+CREATE INDEX IF NOT EXISTS notices_of_endpoint ON notification.notices (recipient, place) WHERE channel = 'webhook';

@@ -57,8 +57,8 @@ CREATE INDEX events_by_reminder ON ledger.events (partition, remind_ms) WHERE re
 CREATE INDEX events_by_start ON ledger.events (organizer, status, first_start_ms DESC, id, archived);
 CREATE INDEX events_by_status_and_end ON ledger.events (organizer, status, ends_ms);
 CREATE INDEX events_by_creation ON ledger.events (organizer, created_ms, id, status);
-CREATE INDEX events_by_iban ON ledger.events (organizer, status, iban, id) WHERE iban IS NOT NULL;
-CREATE INDEX events_by_hall ON ledger.events (organizer, status, hall_hash, id) WHERE hall_hash IS NOT NULL;
+CREATE INDEX events_by_iban ON ledger.events (organizer, iban, id, status) WHERE iban IS NOT NULL;
+CREATE INDEX events_by_hall ON ledger.events (organizer, hall_hash, id, status) WHERE hall_hash IS NOT NULL;
 CREATE INDEX events_asking_permission ON ledger.events (organizer, status, first_start_ms DESC, id, asks_permission)
     WHERE asks_permission IS NOT NULL;
 CREATE INDEX events_by_answers_due ON ledger.events (organizer, status, answers_due_ms)
