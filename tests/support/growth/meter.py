@@ -13,6 +13,7 @@ from functools import partial
 from unittest.mock import patch
 from weakref import WeakKeyDictionary
 
+from veltrix.records.fact_reader import FactReader
 from veltrix.server.asgi import App
 
 _STEPS_PER_CALLBACK = 11
@@ -63,7 +64,7 @@ class Meter:
     @contextmanager
     def installed(self) -> Iterator[None]:
         """Measure the connections that are opened in this block."""
-        serve = App.__call__
+        serve, reach = App.__call__, FactReader._reach
         loop = asyncio.get_running_loop()
         loop.set_task_factory(self._create_task)
         try:
@@ -72,6 +73,9 @@ class Meter:
                     sqlite3, "connect", partial(sqlite3.connect, factory=partial(_Connection, self))
                 ),
                 patch.object(App, "__call__", lambda *arguments: self._measure_request(serve, *arguments)),
+                patch.object(
+                    FactReader, "_reach", lambda *arguments: self._measure_catch_up(reach, *arguments)
+                ),
             ):
                 yield
         finally:
@@ -82,6 +86,12 @@ class Meter:
         owners = self._requests if asyncio.current_task() in self._requests else self._inherited
         owners[task] = self._current()
         return task
+
+    async def _measure_catch_up(self, reach, *arguments) -> None:
+        """Count catching up on facts as one task, because timing decides which request does that work."""
+        task = asyncio.create_task(reach(*arguments), name="catch-up")
+        self._requests.pop(task, None)
+        await task
 
     async def _measure_request(self, serve, app, scope, receive, send) -> None:
         route, _ = app.paths.find(scope["path"])

@@ -68,6 +68,7 @@ class EngineClients:
         self.log = log
         self.stack = stack
         self.command_count = 0
+        self.last_offset = -1
 
     async def ledger(self, role: str = "veltrix_processing") -> PostgresLedger:
         return PostgresLedger(await open_postgres(self.cluster.config, "test", role, self.stack))
@@ -93,7 +94,8 @@ class EngineClients:
                 form_version=1,
             )
             envelope = replace(envelope, body=replace(body, box=payload))
-        return (await self.log.append(0, Record(encode_command(envelope)))).offset
+        self.last_offset = (await self.log.append(0, Record(encode_command(envelope)))).offset
+        return self.last_offset
 
     async def register(self, event: str, person: str) -> str:
         """Append a registration, and return the id of the key that encrypts its personal data."""
@@ -138,6 +140,8 @@ class EngineClients:
         for partition in range(self.log.identity.partitions):
             head = await ledger.head(partition)
             _, end = await self.log.bounds(partition)
+            if partition == 0:
+                end = max(end, self.last_offset + 1)  # cached bounds may lack the last command
             if head is None or head.next_offset < end or head.relayed_seq < head.next_seq - 1:
                 return False
         return True
@@ -375,7 +379,7 @@ async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
                 restored_cluster = replace(cluster, config=replace(cluster.config, etcd=restored_etcd))
                 async with connect_engines(restored_cluster) as restored_clients:
                     await restored_clients.append_command(OpenEvent(), "evt_nobody")
-                    failure = (await restored_clients.process_log())[0]
+                    failure, *_ = (await restored_clients.process_log()).values()  # either partition is first
                     assert "veltrix cluster epoch raise --to 2" in failure
                     assert await restored_clients.etcd.run(raise_epoch, restored_clients.etcd, 2) == 2
                     assert await restored_clients.process_log() == {}
