@@ -184,17 +184,19 @@ class TaskList:
         return await self._listing(organizer, views, stored | new_snapshots, has_all_events=has_all_events)
 
     def _is_outdated(self, view: EventView, snapshot: Snapshot) -> bool:
-        """Whether a fact arrived after the snapshot, or the event has no snapshot yet (offset -1)."""
+        """Whether a fact arrived or may have been missed after the snapshot, or there is none (offset -1)."""
         last_fact_offset, _ = self._last_facts.get(view.event.id, (-1, 0))
+        may_have_changed = (
+            last_fact_offset >= snapshot.next_offset or snapshot.counted_ms <= self._tracking_since_ms
+        )
         # A view that is still at the snapshot's position does not include that fact, so recomputing must
         # wait.
-        return last_fact_offset >= snapshot.next_offset != view.next_offset
+        return may_have_changed and snapshot.next_offset != view.next_offset
 
     def _should_recompute(self, view: EventView, snapshot: Snapshot) -> bool:
         """Return whether to recompute an event's tasks now.
 
-        An event that keeps changing is deferred until it is quiet, for at most `TASK_PAUSE_MAX_MS`. If facts
-        may have been missed, as after a restart, the event is recomputed immediately.
+        An event that keeps changing is deferred until it is quiet, for at most `TASK_PAUSE_MAX_MS`.
         """
         now_ms = self._clock.now_ms()
         if self._is_outdated(view, snapshot):
@@ -205,7 +207,7 @@ class TaskList:
                 return False
             return True
         self._deferred_since_ms.pop(view.event.id, None)
-        return snapshot.counted_ms <= self._tracking_since_ms and snapshot.next_offset != view.next_offset
+        return False
 
     async def _refresh(self, view: EventView, snapshot: Snapshot, *, recompute: bool) -> Snapshot:
         await asyncio.sleep(0)  # yield to other requests, since some stores never suspend
