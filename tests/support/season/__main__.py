@@ -20,16 +20,13 @@ def main() -> int:
     failed = []
     for seed in range(options.seed, options.seed + options.count):
         began_s = time.process_time()
-        try:
-            report = play(seed, SHORT_SEASON if options.short else SEASON, tracing=options.trace)
-        except Exception as error:
-            error.add_note(f"in the season of seed {seed}")
-            raise
+        sys.stdout.write(f"Playing seed {seed} …\n")
+        sys.stdout.flush()
+        report = play(seed, SHORT_SEASON if options.short else SEASON, tracing=options.trace)
         gc.collect()
         if options.trace:
             sys.stdout.writelines(f"{line}\n" for line in report.lines)
         sys.stdout.write(f"{report}\n{time.process_time() - began_s:.0f} s of CPU\n\n")
-        sys.stdout.flush()
         if report.violations:
             failed.append(seed)
     sys.stdout.write(f"{options.count - len(failed)} of {options.count} seasons kept all laws.\n")
