@@ -1,6 +1,6 @@
 """A shared-memory table of timestamps by client address, so that rate limits apply across processes.
 
-There are no locks: if two processes count a request in the same microsecond, one update may be lost.
+There are no locks: a process that is descheduled while it counts overwrites what others count meanwhile.
 """
 
 from __future__ import annotations
