@@ -100,7 +100,9 @@ class AdminActionRunner:
 
     async def _may_have_work(self) -> bool:
         """Poll with one query. The progress is reread regularly, because a failover can take it back."""
-        is_progress_due = self._polls % limits.ACTION_POLLS_PER_PROGRESS_READ == 0
+        is_progress_due = (
+            not self._restore_checked or self._polls % limits.ACTION_POLLS_PER_PROGRESS_READ == 0
+        )
         self._polls += 1
         return is_progress_due or bool(
             await self.notification_settings.actions(after_seq=self._done_seq, limit=1)

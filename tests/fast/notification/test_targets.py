@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
-from unittest.mock import Mock
+from unittest.mock import DEFAULT, Mock
 
 import msgspec
 import pytest
@@ -24,6 +24,7 @@ from veltrix.domain.circuit_breakers import TargetState
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.circuit_breaker import CircuitBreakers
+from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome, WebhookPost
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
@@ -138,6 +139,18 @@ async def test_an_idle_runner_rarely_reads_its_progress_and_finds_an_action_with
     wake.assert_called_once()
     runner.stop()
     await running
+
+
+async def test_a_failed_check_for_a_restore_is_repeated_with_the_next_poll():
+    webhooks = await WebhookHarness.build(lambda post: OK, endpoint())
+    settings = Mock(wraps=webhooks.notification_settings)
+    settings.counts.side_effect = [Unavailable("down"), DEFAULT]
+    runner = AdminActionRunner(settings, webhooks.store, webhooks.components.dispatcher.clock, Mock())
+    running = asyncio.create_task(runner.run())
+    await asyncio.sleep(5 * limits.ACTION_POLL_S)
+    runner.stop()
+    await running
+    assert settings.counts.call_count == 2
 
 
 async def test_a_ping_goes_to_its_endpoint_alone():
