@@ -61,15 +61,15 @@ async def test_files_are_deleted_when_somebody_is_erased(monkeypatch):
         monkeypatch.setattr(job_files.limits, "RETRY_MIN_S", 0.0)
         monkeypatch.setattr(job_files.limits, "JOB_POLL_S", 0.01)
         files = platform.service.features.jobs.files
-        erasure_count = platform.service.features.jobs.files._erasure_count
+        erasure_count = files.erasure_count
         calls = []
 
         async def erased_meanwhile(organizer, event_id):
             calls.append(event_id)
             if len(calls) == 2:
-                await files.forget(organizer, event_id)
+                await files.delete_for_event(organizer, event_id)
             return await erasure_count(organizer, event_id)
 
-        monkeypatch.setattr(files, "_erasure_count", erased_meanwhile)
+        monkeypatch.setattr(files, "erasure_count", erased_meanwhile)
         await run_export(platform, event, format="csv")
         assert len(calls) == 4
