@@ -3,6 +3,9 @@
 A new database gets the files in `schema/` and `functions/`. An existing one gets the migrations that it
 lacks, and then the function files that changed. Either is one transaction: running processes see the old
 schema or the new one, never something in between.
+
+That transaction blocks writers, so work that grows with the data is in `concurrent/`, and runs afterwards. A
+file stays pending until all its statements have succeeded.
 """
 
 from __future__ import annotations
@@ -21,11 +24,12 @@ from veltrix.ports.errors import Unavailable
 
 _ADVISORY_LOCK_ID: Final = 0x56_4C_54_52_4C_4F_43_4B  # version 0.1.0 takes the same advisory lock
 _MIGRATION_LOCK_TIMEOUT_S: Final = 600
-"""How long to wait for another process that is migrating."""
+"""How long to wait for another process that is migrating, or for a transaction that delays an index."""
 _TABLE_LOCK_TIMEOUT_S: Final = 2
 """Lock timeout for a table. It is short, because other sessions queue behind us. The migration is retried."""
 _TRIES: Final = 30
 _PAUSE_S: Final = 1.0
+_LOCK_ERRORS: Final = (asyncpg.LockNotAvailableError, asyncpg.DeadlockDetectedError)
 
 # In version 0.1.0 only the owner could read `migrations`, so a lack of access identifies that version.
 _MAY_READ: Final = "SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = 'migrations'"
@@ -36,6 +40,11 @@ _HAS_FUNCTIONS: Final = "SELECT to_regclass('migrations.functions') IS NOT NULL"
 _LACKS_PRIVILEGES: Final = """
 SELECT EXISTS (SELECT FROM pg_namespace
     WHERE nspname IN ('ledger', 'notification', 'outreach', 'registration', 'vault') AND nspacl IS NULL)
+"""
+# An interrupted build leaves an invalid index, which `IF NOT EXISTS` would accept.
+_DROP_INVALID_INDEX: Final = r"""
+SELECT format('DROP INDEX CONCURRENTLY %s', oid::regclass) FROM pg_index JOIN pg_class ON oid = indexrelid
+WHERE NOT indisvalid AND relname = substring($1 FROM 'INDEX CONCURRENTLY IF NOT EXISTS (\w+)')
 """
 _SET_STEP: Final = "UPDATE migrations.versions SET version_num = $1"
 _ADD_STEP: Final = "INSERT INTO migrations.versions VALUES ($1)"
@@ -60,6 +69,7 @@ class PendingChanges:
     functions: tuple[SqlFile, ...]
     target_step: str
     privileges: tuple[SqlFile, ...] = ()
+    concurrent: tuple[SqlFile, ...] = ()
 
     @property
     def names(self) -> list[str]:
@@ -70,6 +80,7 @@ class PendingChanges:
             *(file.name for file in self.migrations),
             *(f"functions {file.name}" for file in self.functions),
             *(f"privileges of {file.name}" for file in self.privileges),
+            *(f"indexes of {file.name}" for file in self.concurrent),
         ]
 
 
@@ -82,22 +93,23 @@ async def migrate(settings: PostgresSettings, *, vault: bool) -> list[str]:
     link = await find_primary(settings, settings.application, settings.addresses())
     connection = link.connection
     try:
-        await connection.execute(
-            f"SET statement_timeout = 0; SET lock_timeout = '{_MIGRATION_LOCK_TIMEOUT_S}s'"
-        )
-        try:
-            await connection.execute("SELECT pg_advisory_lock($1)", _ADVISORY_LOCK_ID)
-        except asyncpg.LockNotAvailableError:
-            raise Unavailable(
-                f"another process has been migrating the database {settings.database} for "
-                f"{_MIGRATION_LOCK_TIMEOUT_S} s; wait for it, or end it"
-            ) from None
-        await connection.execute(f"SET lock_timeout = '{_TABLE_LOCK_TIMEOUT_S}s'")
-        return await _apply_with_retries(connection, settings.database, vault=vault)
+        await connection.execute(f"SET statement_timeout = 0; SET lock_timeout = '{_TABLE_LOCK_TIMEOUT_S}s'")
+        await _take_migration_lock(connection, settings.database)
+        pending = await pending_changes(connection, vault=vault)
+        await _apply_with_retries(connection, pending, vault=vault)
+        await connection.execute(f"SET lock_timeout = '{_MIGRATION_LOCK_TIMEOUT_S}s'")
+        for file in pending.concurrent:
+            await _apply_concurrently(connection, file)
+    except _LOCK_ERRORS:
+        raise Unavailable(
+            f"the schema of the database {settings.database} cannot be changed, because a table is always in "
+            "use; end long transactions (see pg_stat_activity), then run it again"
+        ) from None
     except Exception as error:
         raise port_error(error, writing=True) or error from error
     finally:
         link.drop()
+    return pending.names
 
 
 async def pending_changes(connection: Connection, *, vault: bool) -> PendingChanges:
@@ -113,7 +125,12 @@ async def pending_changes(connection: Connection, *, vault: bool) -> PendingChan
         step = await connection.fetchval(_STEP)
     if step is None:
         return PendingChanges(
-            step="", schema=files.schema, migrations=(), functions=files.functions, target_step=files.newest
+            step="",
+            schema=files.schema,
+            migrations=(),
+            functions=files.functions,
+            target_step=files.newest,
+            concurrent=files.concurrent,
         )
     if await connection.fetchval(_LACKS_PRIVILEGES):
         return PendingChanges(
@@ -123,6 +140,7 @@ async def pending_changes(connection: Connection, *, vault: bool) -> PendingChan
             functions=files.functions,
             target_step=files.newest,
             privileges=files.privileges,
+            concurrent=files.concurrent,
         )
     # A newer release records the oldest step whose code can still use its schema.
     if step > files.newest and (await connection.fetchval(_OLDEST_STEP, step) or step) <= files.newest:
@@ -131,34 +149,59 @@ async def pending_changes(connection: Connection, *, vault: bool) -> PendingChan
     if may_read and await connection.fetchval(_HAS_FUNCTIONS):
         rows = await connection.fetch("SELECT file, sha256 FROM migrations.functions")
         applied = {row["file"]: row["sha256"] for row in rows}
-    changed = tuple(file for file in files.functions if applied.get(file.name) != file.sha256)
+    functions, concurrent = (
+        tuple(file for file in group if applied.get(file.name) != file.sha256)
+        for group in (files.functions, files.concurrent)
+    )
     return PendingChanges(
-        step, schema=(), migrations=files.migrations_after(step), functions=changed, target_step=files.newest
+        step,
+        schema=(),
+        migrations=files.migrations_after(step),
+        functions=functions,
+        target_step=files.newest,
+        concurrent=concurrent,
     )
 
 
-async def _apply_with_retries(connection: Connection, database: str, *, vault: bool) -> list[str]:
-    for _ in range(_TRIES):
+async def _take_migration_lock(connection: Connection, database: str) -> None:
+    """Poll for the lock. A waiting statement would deadlock with an index build, which awaits its end."""
+    for _ in range(_MIGRATION_LOCK_TIMEOUT_S):
+        if await connection.fetchval("SELECT pg_try_advisory_lock($1)", _ADVISORY_LOCK_ID):
+            return
+        await asyncio.sleep(1)
+    raise Unavailable(
+        f"another process has been migrating the database {database} for "
+        f"{_MIGRATION_LOCK_TIMEOUT_S} s; wait for it, or end it"
+    )
+
+
+async def _apply_with_retries(connection: Connection, pending: PendingChanges, *, vault: bool) -> None:
+    for tries_left in reversed(range(_TRIES)):
         try:
             async with connection.transaction():
-                return await _apply(connection, vault=vault)
-        except (asyncpg.LockNotAvailableError, asyncpg.DeadlockDetectedError):
+                await _apply(connection, pending, vault=vault)
+                return
+        except _LOCK_ERRORS:
+            if not tries_left:
+                raise
             await asyncio.sleep(_PAUSE_S)
-    raise Unavailable(
-        f"the schema of the database {database} cannot be changed, because a table is always in use; "
-        "end long transactions (see pg_stat_activity), then run it again"
-    )
 
 
-async def _apply(connection: Connection, *, vault: bool) -> list[str]:
-    pending = await pending_changes(connection, vault=vault)
+async def _apply(connection: Connection, pending: PendingChanges, *, vault: bool) -> None:
     await connection.execute(versions_file().text)
     if not pending.names:
-        return []
+        return
     for file in (*pending.schema, *pending.migrations, *pending.functions, *pending.privileges):
         await connection.execute(file.text)
     await connection.execute(_SET_STEP if pending.step else _ADD_STEP, pending.target_step)
     await connection.execute(_SET_OLDEST_STEP, pending.target_step, sql_files(vault=vault).oldest_compatible)
     for file in pending.functions:
         await connection.execute(_SET_FUNCTION, file.name, file.sha256)
-    return pending.names
+
+
+async def _apply_concurrently(connection: Connection, file: SqlFile) -> None:
+    for statement in file.text.split("\n\n"):
+        if drop := await connection.fetchval(_DROP_INVALID_INDEX, statement):
+            await connection.execute(drop)
+        await connection.execute(statement)
+    await connection.execute(_SET_FUNCTION, file.name, file.sha256)

@@ -1,6 +1,7 @@
 """Finds the SQL files of a database: `platform` for the services, `vault` for the keys.
 
-`schema/` and `functions/` define the current state; `migrations/` has the steps from older versions to it.
+`schema/`, `functions/` and `concurrent/` define the current state; `migrations/` has the steps from older
+versions to it.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ class SqlFile:
 
     @property
     def sha256(self) -> str:
-        """The hash of the text, to see whether a function file changed since it was applied."""
+        """The hash of the text, to see whether the file changed since it was applied."""
         return hashlib.sha256(self.text.encode()).hexdigest()
 
 
@@ -51,6 +52,8 @@ class SqlFiles:
     schema: tuple[SqlFile, ...]
     functions: tuple[SqlFile, ...]
     migrations: tuple[SqlFile, ...]
+    concurrent: tuple[SqlFile, ...]
+    """Repeatable statements that run outside a transaction. Empty lines separate them."""
 
     @property
     def newest(self) -> str:
@@ -87,7 +90,7 @@ def sql_files(*, vault: bool) -> SqlFiles:
     return SqlFiles(
         _BASELINE_STEPS[database],
         _OLDEST_COMPATIBLE[database],
-        *(_read(directory / kind) for kind in ("schema", "functions", "migrations")),
+        *(_read(directory / kind) for kind in ("schema", "functions", "migrations", "concurrent")),
     )
 
 

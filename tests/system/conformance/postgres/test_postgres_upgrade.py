@@ -6,8 +6,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import lzma
+import re
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import replace
 
 import asyncpg
@@ -24,7 +27,7 @@ from veltrix.adapters.postgres.schema import examine_schema
 from veltrix.adapters.postgres.sql_files import SqlFile, sql_files
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.encoding.wire import encode_spec
-from veltrix.ports.errors import Mismatch, Unavailable
+from veltrix.ports.errors import Mismatch, PortError, Unavailable
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.queries import Filter
 
@@ -115,6 +118,7 @@ async def test_an_upgrade_keeps_every_row(
         assert await migrate(old_database, vault=kind == "vault") == [
             *(file.name for file in sql_files(vault=kind == "vault").migrations),
             *(f"functions {file.name}" for file in sql_files(vault=kind == "vault").functions),
+            *(f"indexes of {file.name}" for file in sql_files(vault=kind == "vault").concurrent),
         ]
         assert await content() == before
         assert await migrate(old_database, vault=kind == "vault") == []
@@ -255,3 +259,71 @@ async def test_events_of_an_earlier_release_are_indexed_before_and_after_the_upg
         assert await ledger.count_events(replace(query, archived=True)) == 1
     finally:
         await postgres.close()
+
+
+@asynccontextmanager
+async def upgrade_during_a_backup(server: PostgresServer, database: PostgresSettings):
+    """Yield an upgrade whose first index waits for an older snapshot, and the id of its server process."""
+    async with (
+        superuser(server, database.database) as admin,
+        superuser(server, database.database) as backup,
+        backup.transaction(isolation="repeatable_read"),
+    ):
+        await backup.execute("SELECT 1")
+        upgrade = asyncio.create_task(migrate(database, vault=False))
+        waiting = "SELECT pid FROM pg_stat_progress_create_index WHERE phase = 'waiting for old snapshots'"
+        while not (pid := await admin.fetchval(waiting)):
+            assert not upgrade.done(), upgrade.result()
+            await asyncio.sleep(0.02)
+        yield upgrade, pid
+
+
+@pytest.mark.parametrize("kind", ["platform"])
+async def test_every_table_can_be_written_while_an_index_is_built(
+    old_database: PostgresSettings, kind: str, postgres_server: PostgresServer
+):
+    async with (
+        upgrade_during_a_backup(postgres_server, old_database) as (upgrade, _),
+        superuser(postgres_server, old_database.database) as writer,
+        writer.transaction(),
+    ):
+        for table, _ in await writer.fetch(TABLE_COLUMNS_QUERY):
+            await writer.execute(f"LOCK TABLE {table} IN ROW EXCLUSIVE MODE NOWAIT")
+        await writer.execute("UPDATE ledger.decisions SET event = event")
+    assert "indexes of decisions" in await upgrade
+
+
+@pytest.mark.parametrize("kind", ["platform"])
+async def test_a_second_upgrade_and_short_timeouts_do_not_break_an_index_build(
+    old_database: PostgresSettings, kind: str, postgres_server: PostgresServer
+):
+    impatient = replace(old_database, statement_timeout_s=1, lock_timeout_s=0.5)
+    async with upgrade_during_a_backup(postgres_server, impatient) as (first, _):
+        second = asyncio.create_task(migrate(impatient, vault=False))
+        await asyncio.sleep(2.5)  # exceeds these timeouts, and the migrator's timeout for a table
+    assert "indexes of decisions" in await first
+    assert await second == []
+
+
+@pytest.mark.parametrize("kind", ["platform"])
+async def test_an_interrupted_index_is_reported_and_built_again(
+    old_database: PostgresSettings, kind: str, postgres_server: PostgresServer
+):
+    is_valid = "SELECT indisvalid FROM pg_index WHERE indexrelid = 'ledger.decisions_by_event'::regclass"
+    async with superuser(postgres_server, old_database.database) as admin:
+        async with upgrade_during_a_backup(postgres_server, old_database) as (upgrade, pid):
+            await admin.execute("SELECT pg_terminate_backend($1)", pid)
+            with pytest.raises(PortError):
+                await upgrade
+        assert not await admin.fetchval(is_valid)
+        pending = (await examine_schema(old_database, vault=False)).pending_changes
+        assert "indexes of decisions" in pending
+        assert await migrate(old_database, vault=False) == list(pending)
+        assert await admin.fetchval(is_valid)
+
+
+def test_migrations_since_1_0_0_index_only_the_tables_that_they_create():
+    """Any other index would block writers, and belongs in `concurrent/`."""
+    for file in sql_files(vault=False).migrations_after("p0023"):
+        indexed = re.findall(r"CREATE (?:UNIQUE )?INDEX [^;]*?\bON (\S+)", file.text)
+        assert set(indexed) <= set(re.findall(r"CREATE TABLE (?:IF NOT EXISTS )?(\S+)", file.text)), file.name

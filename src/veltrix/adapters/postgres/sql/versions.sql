@@ -8,7 +8,7 @@ CREATE TABLE IF NOT EXISTS migrations.versions (
     version_num varchar(32) CONSTRAINT versions_pkc PRIMARY KEY
 );
 
--- The function files that were applied, with the SHA-256 of their text: a file that changed is applied again.
+-- The applied files of `functions/` and `concurrent/`, with the SHA-256 of their text. A changed file is applied again.
 CREATE TABLE IF NOT EXISTS migrations.functions (
     file text PRIMARY KEY,
     sha256 text NOT NULL

@@ -27,6 +27,3 @@ END
 $$;
 CREATE OR REPLACE TRIGGER derive_event_columns BEFORE INSERT OR UPDATE ON ledger.events
     FOR EACH ROW EXECUTE FUNCTION ledger.derive_event_columns();
-
--- Runs the trigger for the stored events, whenever this file has changed.
-UPDATE ledger.events SET version = version;

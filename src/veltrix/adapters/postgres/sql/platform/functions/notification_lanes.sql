@@ -1,5 +1,5 @@
--- The name of a notice's lane, as in `ports/notification/lanes.py`. The index is here because it needs the
--- function. A change of the function needs a migration that drops the index.
+-- The name of a notice's lane, as in `ports/notification/lanes.py`. The index `notices_by_lane` stores its
+-- results, so other results need a new function and a new index.
 CREATE OR REPLACE FUNCTION notification.lane(
     kind text, channel text, recipient text, organizer text
 ) RETURNS text LANGUAGE sql IMMUTABLE AS $$
@@ -13,10 +13,6 @@ CREATE OR REPLACE FUNCTION notification.lane(
         ELSE '2 '
     END || CASE channel WHEN 'webhook' THEN recipient ELSE channel END || ' ' || organizer
 $$;
-
-CREATE INDEX IF NOT EXISTS notices_by_lane
-    ON notification.notices (notification.lane(kind, channel, recipient, organizer), due_ms, place)
-    WHERE status IN ('pending', 'unknown') AND due_ms IS NOT NULL;
 
 REVOKE EXECUTE ON FUNCTION notification.lane FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION notification.lane TO veltrix_notification;

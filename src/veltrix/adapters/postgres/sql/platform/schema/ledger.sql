@@ -54,15 +54,6 @@ ALTER TABLE ledger.events ALTER COLUMN spec SET STORAGE EXTERNAL;
 CREATE INDEX events_by_organizer ON ledger.events (organizer, id);
 CREATE INDEX events_by_end ON ledger.events (partition, ends_ms) WHERE status IN ('open', 'closed');
 CREATE INDEX events_by_reminder ON ledger.events (partition, remind_ms) WHERE remind_ms IS NOT NULL;
-CREATE INDEX events_by_start ON ledger.events (organizer, status, first_start_ms DESC, id, archived);
-CREATE INDEX events_by_status_and_end ON ledger.events (organizer, status, ends_ms);
-CREATE INDEX events_by_creation ON ledger.events (organizer, created_ms, id, status);
-CREATE INDEX events_by_iban ON ledger.events (organizer, iban, id, status) WHERE iban IS NOT NULL;
-CREATE INDEX events_by_hall ON ledger.events (organizer, hall_hash, id, status) WHERE hall_hash IS NOT NULL;
-CREATE INDEX events_asking_permission ON ledger.events (organizer, status, first_start_ms DESC, id, asks_permission)
-    WHERE asks_permission IS NOT NULL;
-CREATE INDEX events_by_answers_due ON ledger.events (organizer, status, answers_due_ms)
-    WHERE answers_due_ms IS NOT NULL;
 
 -- What changes with every registration of an event, apart from the event itself.
 CREATE TABLE ledger.counters (
@@ -170,9 +161,6 @@ CREATE UNIQUE INDEX one_first_decision ON ledger.decisions (command) WHERE origi
 CREATE INDEX decisions_by_person ON ledger.decisions (person) WHERE person IS NOT NULL;
 CREATE INDEX decisions_by_organizer ON ledger.decisions (organizer, partition, (first_seq + facts))
     WHERE facts > 0;
-CREATE INDEX decisions_by_event ON ledger.decisions (event, partition, "offset") WHERE kind <> 'check_in';
-CREATE INDEX decisions_unhashed ON ledger.decisions (event)
-    WHERE kind IN ('change_answers', 'transfer') OR rules_version < 6;
 CREATE INDEX decisions_unused ON ledger.decisions (partition, "offset")
     WHERE key_id IS NOT NULL AND outcome <> 'accepted';
 CREATE INDEX decisions_quarantined ON ledger.decisions (partition, "offset") WHERE outcome = 'quarantined';

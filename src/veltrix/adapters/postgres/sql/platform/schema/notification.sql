@@ -53,11 +53,7 @@ CREATE INDEX notices_expiring ON notification.notices (expires_ms)
     WHERE expires_ms IS NOT NULL AND status IN ('pending', 'unknown');
 CREATE INDEX notices_failed ON notification.notices (status, place)
     WHERE status IN ('refused', 'dead', 'expired', 'suppressed');
-CREATE INDEX notices_failed_of_event ON notification.notices (event, place)
-    WHERE status IN ('refused', 'dead', 'expired', 'suppressed');
 CREATE INDEX notices_of_organizer ON notification.notices (organizer, place);
-CREATE INDEX notices_of_event ON notification.notices (organizer, event, place);
-CREATE INDEX notices_of_endpoint ON notification.notices (recipient, place) WHERE channel = 'webhook';
 CREATE INDEX notices_of_registration ON notification.notices (registration);
 CREATE INDEX notices_of_recipient ON notification.notices (recipient);
 
