@@ -4,7 +4,7 @@
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help setup engines clients tools test-tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories season released released-rules docs pictures provisioning format format-pages lock clean \
+.PHONY: help setup engines clients tools test-tools package release demo demo-cluster cluster-picture run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories season released released-rules docs pictures provisioning format format-pages lock clean \
 	lint lint-format lint-code lint-pages lint-texts lint-types lint-imports \
 	test-quick test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-outages test-e2e
 
@@ -68,6 +68,10 @@ release: $(DEV) ## build wheel, source, Helm chart, SBOM and checksums into dist
 
 demo: $(RUNTIME) ## start the platform, let 10,000 browsers order at once, and check every answer and mail
 	@if [ -t 1 ]; then $(BIN)/veltrix demo --keep; else $(BIN)/veltrix demo; fi
+
+demo-cluster: $(DEV) ## watch a cluster sell tickets while its leaders are killed, in five minutes
+	@VELTRIX_REQUIRE_ENGINES=1 $(INSTALL) --cluster
+	@PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster demo
 
 run: $(RUNTIME) ## start the platform with its default settings
 	@$(BIN)/veltrix serve
@@ -156,9 +160,14 @@ bench-notify: $(DEV) ## mails and webhooks a second for each core (QUICK=1: only
 bench-simulate: $(DEV) ## simulated seconds for each CPU second, and where the time goes (QUICK=1: only checks that it works)
 	@$(BIN)/python -m benchmarks.simulate $(if $(QUICK),--quick)
 
-rehearse: $(DEV) ## inject faults into a cluster under load, measure recovery (REPEAT=5, HOSTS=3 as root for network cuts)
+MAIN_FAULTS := nothing processing-kill processing-stop registration-kill kafka-leader-kill postgres-primary-kill \
+	postgres-node-kill etcd-leader-kill everything-kill
+HOST_FAULTS := disk-slow host-cut host-deaf host-mute host-slow
+FAULTS ?= $(if $(ALL),,$(MAIN_FAULTS) $(if $(filter-out 0,$(HOSTS)),$(HOST_FAULTS)))
+rehearse: $(DEV) ## measure a cluster's recovery from faults, in ten minutes (ALL=1: with soak tests; REPEAT=5; HOSTS=3 as root)
 	@$(INSTALL) --cluster
-	@$(BIN)/veltrix cluster rehearse --rate 24 --events 4 --repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
+	@PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --rate 16 --fit-rate --events 2 --allow-slow \
+		--repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0) $(addprefix --fault ,$(FAULTS))
 
 provisioning: $(DEV) ## rewrite deploy/: rules, dashboards, examples (RUNBOOKS=https://… for the runbooks' address)
 	@$(BIN)/python -m veltrix.observability.provisioning deploy $(RUNBOOKS)
@@ -190,6 +199,9 @@ docs: $(DEV) ## build the manual into a static site in build/docs; fails on a br
 
 pictures: $(DEV) ## take the pictures of the manual again, with Chromium; SCENES="door team" takes only these
 	@$(BIN)/python -m tests.support.filling.pictures $(SCENES)
+
+cluster-picture: ## put the timeline of the last `make demo-cluster` into the README
+	cp var/demo-cluster/timeline.svg docs/pictures/cluster.svg
 
 format: format-pages ## format the code
 	$(BIN)/ruff check --fix-only --quiet $(SOURCES)

@@ -82,7 +82,19 @@ _CLUSTER = (
         inputs=lambda: environments.PATRONI_PINS,
     ),
     _from_debian("etcd", "etcd-server etcd-client", "bin/etcd bin/etcdctl", "etcd --version"),
-    _from_debian("prometheus", "prometheus", "bin/prometheus bin/promtool", "prometheus --version"),
+    Tool(
+        "prometheus",
+        debian.fetch_prometheus,
+        probe="prometheus --version",
+        inputs=lambda: debian.WEB_ASSETS,
+        system=lambda: on_system("promtool") and on_system("prometheus"),
+    ),
+    Tool(
+        "alertmanager",
+        debian.fetch_alertmanager,
+        probe="prometheus-alertmanager --version",
+        system=lambda: on_system("amtool") and on_system("prometheus-alertmanager"),
+    ),
     _from_debian("haproxy", "haproxy", "sbin/haproxy", "haproxy -v"),
     _from_maven("kafka", Path(__file__).with_name("kafka.xml")),
     Tool("kafka-archive", kafka_archive.fetch, inputs=kafka_archive.inputs, needs=("kafka",)),
@@ -90,7 +102,6 @@ _CLUSTER = (
 _TESTS = (
     Tool("fonts", debian.fetch_fonts),
     Tool("mail-servers", debian.fetch_mail_servers),
-    _from_debian("amtool", "prometheus-alertmanager", "bin/amtool", "amtool --version"),
     _from_debian("caddy", "caddy", "bin/caddy", "caddy version", libraries=False),
     _from_debian("nginx", "nginx", "sbin/nginx", "nginx -v"),
     _from_debian("pgbackrest", "pgbackrest", "bin/pgbackrest", "pgbackrest version"),

@@ -3,12 +3,13 @@
 import getpass
 import os
 import re
+import shlex
 import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from scripts.engines.commands import Failed, once, run
-from scripts.engines.directory import DOWNLOADS, on_system, publish, remove, uses_system
+from scripts.engines.directory import DOWNLOADS, on_system, publish, publish_script, remove, uses_system
 
 _APT = DOWNLOADS / "apt"
 _OPTIONS = (
@@ -26,6 +27,8 @@ _OPTIONS = (
 )
 _NOT_NATIVE = re.compile(r"lib(js-|llvm|perl|.*-(java|perl)$)")
 """Libraries that the programs start without."""
+WEB_ASSETS = r"(?:libjs-|fonts-)\S+"
+"""The packages with scripts, styles and fonts for web pages."""
 
 
 def _apt(program: str, *arguments: str, cwd: Path | None = None) -> str:
@@ -97,6 +100,24 @@ def system_postgres() -> Path | None:
     newest_first = sorted(installed, key=lambda path: float(path.parts[-3]), reverse=True)
     servers = [path.resolve() for path in (on_system("postgres"), *newest_first) if path]
     return next((server for server in servers if server.with_name("pg_ctl").exists()), None)
+
+
+def fetch_prometheus(folder: Path) -> None:
+    """Unpack Prometheus with the assets of its graph page, which Debian's build reads from the disk."""
+    unpack(folder, "prometheus", *dependencies("prometheus", WEB_ASSETS, recurse=True))
+    publish(folder / "usr/bin/promtool")
+    assets = folder / "usr/share/prometheus/web"
+    publish_script(folder / "usr/bin/prometheus", f"--web.local-assets={assets}")
+
+
+def fetch_alertmanager(folder: Path) -> None:
+    """Unpack Alertmanager. It then runs in its folder, so the paths in its arguments must be absolute."""
+    unpack(folder, "prometheus-alertmanager")
+    program = folder / "usr/bin/prometheus-alertmanager"
+    # Debian's build reads its templates from a fixed path. A relative one of the same length replaces it.
+    program.write_bytes(program.read_bytes().replace(b"/usr/share/prometheus/", b"usr//share/prometheus/"))
+    publish(folder / "usr/bin/amtool")
+    publish_script(program, prefix=f"cd {shlex.quote(str(folder))} &&")
 
 
 def fetch_mail_servers(folder: Path) -> None:

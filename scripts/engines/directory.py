@@ -69,13 +69,20 @@ def emptied(folder: Path) -> Path:
 
 def publish(program: Path, **variables: str) -> None:
     """Put a program into bin/: as a link, or as a script that sets its environment variables."""
+    if variables:
+        settings = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items())
+        publish_script(program, prefix=settings)
+        return
     entry = BIN / program.name
     entry.unlink(missing_ok=True)
-    if not variables:
-        entry.symlink_to(os.path.relpath(program.resolve(strict=True), BIN))
-        return
-    settings = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items())
-    entry.write_text(f'#!/bin/sh\n{settings} exec {shlex.quote(str(program))} "$@"\n')
+    entry.symlink_to(os.path.relpath(program.resolve(strict=True), BIN))
+
+
+def publish_script(program: Path, *options: str, prefix: str = "") -> None:
+    """Put a script into bin/ that runs a program with these options, after the shell code in `prefix`."""
+    entry = BIN / program.name
+    entry.unlink(missing_ok=True)
+    entry.write_text(f'#!/bin/sh\n{prefix} exec {shlex.join([str(program), *options])} "$@"\n')
     entry.chmod(0o755)
 
 

@@ -300,14 +300,13 @@ def cluster_errors_as_failures() -> Iterator[None]:
     from veltrix.lab.cluster.local import ClusterError
     from veltrix.lab.cluster.network import NetworkError
     from veltrix.lab.cluster.tools import EngineMissing
+    from veltrix.lab.load.client import ClientError
 
     try:
         yield
     except ClusterError as error:
         raise Failure(str(error), error.remedy) from error
-    except EngineMissing as error:
-        raise Failure(str(error)) from error
-    except NetworkError as error:
+    except (EngineMissing, NetworkError, ClientError) as error:
         raise Failure(str(error)) from error
 
 

@@ -6,12 +6,16 @@ their intake. A process is fenced when another has taken over its log partition,
 All inputs are made up; no cluster runs.
 """
 
+from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
+from typer.testing import CliRunner
 
+from veltrix.cli.lab.rehearse import cluster_app
 from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.processes import Registry
 from veltrix.lab.invariants.history import Answer, Attempt, EventRules, History, Outcome
@@ -226,3 +230,27 @@ def test_waits_exclude_time_on_payment_provider_page():
     latecomer = SimpleNamespace(arrived_ns=40e9, provider_ns=(), seen_ns=41e9)
     assert longest_wait_s([payer, latecomer]) == 22
     assert [wait_after_s([payer, latecomer], recovered_s) for recovered_s in (20, 25, 30)] == [2, 0, 1]
+
+
+@pytest.mark.parametrize(
+    ("changes", "exit_codes"),
+    [
+        ({}, [0, 0]),
+        ({"deciding_s": 9.0}, [1, 0]),
+        ({"checks": {"error pages": 1}}, [1, 1]),
+        ({"error": "x"}, [1, 1]),
+    ],
+)
+def test_allow_slow_forgives_only_a_missed_time_goal(tmp_path, monkeypatch, changes, exit_codes):
+    make_plan(Profile.SMALL, hosts=0).write(tmp_path / "cluster.json")
+    monkeypatch.setattr("veltrix.lab.rehearsal.stage.set_up_stage", lambda *_: nullcontext())
+    monkeypatch.setattr(
+        "veltrix.lab.rehearsal.rehearse.rehearse", AsyncMock(return_value=replace(PASSING_RESULT, **changes))
+    )
+    monkeypatch.setattr("veltrix.lab.cluster.local.LocalCluster.down", lambda _: None)
+    command = ["rehearse", "--fault", "processing-kill", "-d", str(tmp_path)]
+    runs = [
+        CliRunner().invoke(cluster_app, command + options, catch_exceptions=False)
+        for options in ([], ["--allow-slow"])
+    ]
+    assert [run.exit_code for run in runs] == exit_codes

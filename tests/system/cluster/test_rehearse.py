@@ -2,8 +2,8 @@
 outages.
 
 `fault_duration_factor` scales a fault's duration, and `result.kept` means that no guarantee was violated. In
-the JSON of `veltrix doctor`, `looks` are the checks and "ill" means failed. `make rehearse` runs all faults
-at full length.
+the JSON of `veltrix doctor`, `looks` are the checks and "ill" means failed. `make rehearse ALL=1` runs all
+faults at full length.
 """
 
 from __future__ import annotations
@@ -80,6 +80,12 @@ def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
     if name != "everything-kill":
         assert result.journeys > 5
         assert all(victim.startswith(Kind.PROCESSING) for victim in result.victims)
+
+
+def test_clients_outlast_a_cold_start_that_is_longer_than_their_usual_patience(cluster, monkeypatch):
+    monkeypatch.setattr("veltrix.lab.rehearsal.rehearse.PATIENCE_S", 1.0)
+    result = run_on_fast_loop(run_rehearsal(cluster, "everything-kill", Rehearsal(rate_per_s=24, events=4)))
+    assert result.kept, (result.examples, result)
 
 
 @pytest.mark.parametrize("name", ["processing-long-down", "provider-down"])

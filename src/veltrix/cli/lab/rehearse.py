@@ -21,6 +21,7 @@ from veltrix.cli.cluster import (
 from veltrix.cli.cluster import app as cluster_app
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import Json
+from veltrix.cli.lab.cluster_demo import demo
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -35,6 +36,9 @@ FaultNames = Annotated[
     typer.Option(
         "--fault", metavar="NAME", help="Fault to inject; may be repeated.  [default: all that fit]"
     ),
+]
+ClusterProfile = Annotated[
+    ProfileName | None, typer.Option(help="Profile of the cluster.  [default: ha]", show_default=False)
 ]
 Repeat = Annotated[int, typer.Option(metavar="N", min=1, help="Repetitions of each fault.")]
 Rate = Annotated[float, typer.Option(metavar="R", min=1.0, help="People per second, over all events.")]
@@ -57,6 +61,15 @@ MarkdownFile = Annotated[
     ),
 ]
 Remark = Annotated[str, typer.Option(metavar="TEXT", help="Note on hardware and load, for the table.")]
+FitRate = Annotated[
+    bool,
+    typer.Option(
+        "--fit-rate", help="Warm up, and halve the rate up to twice if buyers wait without a fault."
+    ),
+]
+AllowSlow = Annotated[bool, typer.Option("--allow-slow", help="Report missed time goals, but exit with 0.")]
+
+cluster_app.command("demo")(demo)
 
 
 @cluster_app.command("rehearse")
@@ -64,12 +77,11 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     fault: FaultNames = None,
     *,
     repeat: Repeat = 1,
-    profile: Annotated[
-        ProfileName | None,
-        typer.Option(help="Profile of the cluster.  [default: ha]", show_default=False),
-    ] = None,
+    profile: ClusterProfile = None,
     hosts: Hosts = 0,
     rate: Rate = 40.0,
+    fit_rate: FitRate = False,
+    allow_slow: AllowSlow = False,
     events: Events = 6,
     processing: Processing = 0,
     directory: Directory = DEFAULT_DIRECTORY,
@@ -84,44 +96,41 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     Uses the cluster of the directory, or starts one. Exit code 1 if an invariant is violated or a goal is
     missed.
     """
-    from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import console
     from veltrix.lab.rehearsal import report
+    from veltrix.lab.rehearsal.interruptions import run_and_clean_up
     from veltrix.lab.rehearsal.rehearse import Rehearsal
 
     with cluster_errors_as_failures():
         _check_names(fault or [])
-        cluster, was_started = _ensure_cluster(directory.resolve(), profile, hosts, processing)
+        cluster = _open_cluster(directory.resolve(), profile, hosts, processing)
         results_file = cluster.directory / report.RESULTS_FILE
         results = report.read_results(results_file) if more else []
         if not more:
             results_file.unlink(missing_ok=True)
         faults = _select_faults(fault or [], cluster)
-        out, stderr = console(), console(stderr=True)
+        if keep and not cluster.is_running:
+            cluster.up()
 
         def record_result(result: Result) -> None:
             results.append(result)
             report.append_result(results_file, result)
             if not as_json:
-                report.print_result(result, out)
+                report.print_result(result, console())
 
-        def print_step(text: str) -> None:
-            stderr.print(text, style="dim", markup=False, highlight=False)
-
-        try:
-            rehearsal = Rehearsal(rate_per_s=rate, events=events)
-            run_on_fast_loop(_run_faults(cluster, faults, repeat, rehearsal, print_step, record_result))
-        finally:
-            if was_started and not keep:
-                cluster.down()
+        rehearsal = Rehearsal(rate_per_s=rate, events=events)
+        rate = run_and_clean_up(
+            _run_faults(cluster, faults, repeat, rehearsal, record_result, fit_rate=fit_rate),
+            clean_up=cluster.end_rehearsal if cluster.is_running else cluster.down,
+        )
     plan = cluster.plan
     setup_note = remark or f"`{plan.profile}`, {len(plan.hosts) or 'no'} test hosts, {rate:g} people a second"
     markdown_file = markdown or cluster.directory / "rehearsed.md"
     report.write_markdown(markdown_file, report.markdown(results, setup_note))
-    _print_and_exit(results, as_json=as_json)
+    _print_and_exit(results, as_json=as_json, allow_slow=allow_slow)
 
 
-def _print_and_exit(results: Sequence[Result], *, as_json: bool) -> None:
+def _print_and_exit(results: Sequence[Result], *, as_json: bool, allow_slow: bool) -> None:
     from veltrix.cli.common.output import console, print_json
     from veltrix.lab.rehearsal import report
 
@@ -129,7 +138,7 @@ def _print_and_exit(results: Sequence[Result], *, as_json: bool) -> None:
         print_json(report.as_json(results))
     else:
         report.print_table(results, console())
-    passed = all(result.verdict == "PASS" for result in results)
+    passed = all(result.kept and (allow_slow or result.in_time) for result in results)
     raise typer.Exit(ExitCode.OK if passed else ExitCode.NEGATIVE)
 
 
@@ -138,46 +147,50 @@ async def _run_faults(
     faults: Sequence[Fault],
     repeat: int,
     rehearsal: Rehearsal,
-    print_step: Callable[[str], None],
     on_result: Callable[[Result], None],
-) -> None:
+    *,
+    fit_rate: bool,
+) -> float:
+    """Rehearse the faults, and return the rate of the load."""
     from dataclasses import replace
     from functools import partial
     from itertools import product
 
     from veltrix.app.process import raise_file_limit
     from veltrix.lab.cluster.local import ClusterError
-    from veltrix.lab.rehearsal.rehearse import failed_rehearsal, rehearse
+    from veltrix.lab.rehearsal.rehearse import failed_rehearsal, fit_to_machine, rehearse
     from veltrix.lab.rehearsal.stage import set_up_stage
 
     raise_file_limit()
-    async with set_up_stage(cluster) as stage:
+    async with set_up_stage(cluster, partial(_print_step, "start")) as stage:
+        if fit_rate:
+            rehearsal = await fit_to_machine(stage, rehearsal, partial(_print_step, "load"))
+        _print_step(
+            "load", f"{rehearsal.rate_per_s:g} people a second through the API, and browsers beside them"
+        )
         for repetition, fault in product(range(1, repeat + 1), faults):
-            report_step = partial(_report_step, print_step, f"{fault.name} ({repetition} of {repeat})")
+            report_step = partial(_print_step, f"{fault.name} ({repetition} of {repeat})")
             try:
                 result = await rehearse(stage, fault, replace(rehearsal, seed=repetition), report_step)
             except ClusterError as error:
                 result = failed_rehearsal(fault, error)
             on_result(result)
+    return rehearsal.rate_per_s
 
 
-def _report_step(print_step: Callable[[str], None], title: str, text: str) -> None:
-    print_step(f"{title}: {text}")
+def _print_step(title: str, text: str) -> None:
+    from veltrix.cli.common.output import console
+
+    console(stderr=True).print(f"{title}: {text}", style="dim", markup=False, soft_wrap=True)
 
 
-def _ensure_cluster(
-    directory: Path, profile: ProfileName | None, hosts: int, processing: int
-) -> tuple[LocalCluster, bool]:
-    """Start the directory's cluster if necessary. Return it, and whether this call started it."""
+def _open_cluster(directory: Path, profile: ProfileName | None, hosts: int, processing: int) -> LocalCluster:
     from veltrix.cli.common.output import warn
 
     cluster, no_hosts_reason = open_or_create_cluster(directory, profile, ProfileName.HA, hosts, processing)
-    is_running = any(cluster.registry.find(node.name) for node in cluster.plan.nodes)
     if no_hosts_reason:
         warn(f"No test hosts: {no_hosts_reason}. Network faults are skipped.")
-    if not is_running:
-        cluster.up()
-    return cluster, not is_running
+    return cluster
 
 
 def _check_names(names: Sequence[str]) -> None:

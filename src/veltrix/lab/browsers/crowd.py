@@ -73,6 +73,7 @@ class Crowd:
             self.visits
         )
         self._lockstep = lockstep
+        self._may_enter = options.admit
         host = Target.of(options.proxy or load.url)
         origins = {host.authority, host.host, *(urlsplit(event.url).netloc for event in events)}
         before_request = lockstep.enter if lockstep is not None else None
@@ -126,6 +127,9 @@ class Crowd:
             self._has_waited_for_slot |= slots.locked()
             await slots.acquire()
             visit.arrived_ns = time.monotonic_ns() if self._is_closed_loop else start_ns + offset_ns
+            if self._may_enter is not None and not self._may_enter(visit):
+                del self.visits[visit.number :]
+                return
             visit_tasks.create_task(self._visit(visit, slots))
 
     async def _visit(self, visit: Visit, slots: asyncio.Semaphore) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Final
 
+from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.load.options import LoadOptions, Payment
 
 DEFAULT_RELOAD_SHARE: Final = 0.2
@@ -37,6 +38,8 @@ class BrowserOptions:
     """The keys of the seats that every visitor selects on the seat map."""
     pay: Callable[[str], Awaitable[str]] | None = None
     """Pays on the payment provider's page at the given URL, and returns the redirect URL."""
+    admit: Callable[[Visit], bool] | None = None
+    """Is called when a visitor arrives. If it returns False, that visitor and all later ones stay away."""
 
     def __post_init__(self) -> None:
         """Raise `ValueError` for an invalid option."""

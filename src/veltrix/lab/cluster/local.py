@@ -5,6 +5,7 @@ The engines are Kafka, etcd and PostgreSQL. A test host is a network namespace t
 
 from __future__ import annotations
 
+import json
 import shutil
 import signal
 import subprocess
@@ -29,9 +30,13 @@ from veltrix.ops.cluster_files.generator import OPERATOR_SECRETS
 from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind, Node
 
 PLAN_FILE: Final = "cluster.json"
+VARIABLES_FILE: Final = "run/variables.json"
+"""The services' variables during a rehearsal, so that other commands restart a service with them too."""
+BALANCER: Final = "load-balancer"
 READY_S: Final = 180.0
 STOP_S: Final = 20.0
 _POLL_S: Final = 0.2
+_POLL_MAX_S: Final = 1.0
 
 T = TypeVar("T")
 ProgressCallback = Callable[[str, int, int], None]
@@ -120,7 +125,10 @@ class LocalCluster:
         try:
             plan = Plan.read(directory / PLAN_FILE)
             plan.check_matches(profile, hosts)
-            return cls(plan, directory, tools)
+            variables = directory / VARIABLES_FILE
+            return cls(
+                plan, directory, tools, json.loads(variables.read_bytes()) if variables.exists() else {}
+            )
         except FileNotFoundError:
             raise ClusterError(
                 f"there is no cluster in {directory}", "veltrix cluster up makes one"
@@ -140,6 +148,11 @@ class LocalCluster:
     @property
     def network(self) -> Network:
         return Network(self.plan)
+
+    @property
+    def is_running(self) -> bool:
+        """Whether any node runs."""
+        return any(self.registry.find(node.name) for node in self.plan.nodes)
 
     # Starting
 
@@ -226,6 +239,7 @@ class LocalCluster:
         """Wait until the nodes are ready. Raises `ClusterError` if one exits or times out."""
         deadline_s = time.monotonic() + timeout_s
         while True:
+            probe_began_s = time.monotonic()
             ready, reasons = self._ready(nodes)
             pending = [node for node in nodes if node.name not in ready]
             pending_text = ", ".join(node.name for node in pending)
@@ -246,7 +260,8 @@ class LocalCluster:
                 raise ClusterError(
                     f"{node.name} {failure}:\n{log_tail}", f"see {self.registry.log(node.name)}"
                 )
-            time.sleep(_POLL_S)
+            # Slow probes mean a busy machine, whose cores the starting nodes need.
+            time.sleep(min(_POLL_S + time.monotonic() - probe_began_s, _POLL_MAX_S))
 
     def _ready(self, nodes: Sequence[Node]) -> tuple[set[str], dict[str, str]]:
         """Return the names of the ready nodes, and the reasons that other nodes report for not being ready.
@@ -368,12 +383,12 @@ class LocalCluster:
     def heal(self, hosts: Sequence[str] = ()) -> None:
         """End cuts and delays, on all test hosts unless some are named."""
         for host in hosts or [host.name for host in self.plan.hosts]:
-            self._end_relay(host)
+            self._stop_helper(_relay_name(host))
             self._change_network(partial(self.network.heal, host))
 
-    def _end_relay(self, host: str) -> None:
-        stop_all([*filter(None, [self.registry.find(_relay_name(host))])], signal.SIGTERM, 5.0)
-        self.registry.forget(_relay_name(host))
+    def _stop_helper(self, name: str) -> None:
+        stop_all([*filter(None, [self.registry.find(name)])], signal.SIGTERM, 5.0)
+        self.registry.forget(name)
 
     def _change_network(self, change: Callable[[], T]) -> T:
         if not self.plan.hosts:
@@ -397,6 +412,7 @@ class LocalCluster:
             return
         self.resume(nodes)  # a paused process cannot handle signals
         main_processes = {node.name: self.registry.find(node.name) for node in nodes}
+        all_processes = [process for node in nodes for process in self.processes(node)]
         is_standalone_postgres = nodes[0].kind is Kind.POSTGRES and not self.plan.under_patroni
         stop_signal = signal.SIGINT if is_standalone_postgres else signal.SIGTERM
         stop_all([process for process in main_processes.values() if process], stop_signal, STOP_S)
@@ -404,18 +420,27 @@ class LocalCluster:
             self.registry.forget(node.name)
             if node.kind is Kind.POSTGRES and (server := self.postmaster(node)):
                 stop_all([server], signal.SIGINT, STOP_S)  # the server has outlived its Patroni agent
+        _kill_and_wait(
+            all_processes
+        )  # such as the initdb of an agent that was stopped during its first start
+
+    def end_rehearsal(self) -> None:
+        """Stop a rehearsal's load balancer, and forget its variables."""
+        self._stop_helper(BALANCER)
+        (self.directory / VARIABLES_FILE).unlink(missing_ok=True)
 
     def down(self) -> None:
         """Stop everything and remove the test hosts. The data stays."""
         with self.lock():
             self.stop(self.plan.nodes)
             for host in self.plan.hosts:
-                self._end_relay(host.name)
+                self._stop_helper(_relay_name(host.name))
+            self.end_rehearsal()
             self.network.down()
 
     def remove(self) -> None:
         """Delete the files of a stopped cluster."""
-        if any(self.registry.find(node.name) for node in self.plan.nodes):
+        if self.is_running:
             raise ClusterError("the cluster runs", "veltrix cluster down")
         shutil.rmtree(self.launcher.fallback_directory(), ignore_errors=True)
         files = (PLAN_FILE, "veltrix.toml", "master.key", "lock", "secrets", *OPERATOR_SECRETS)

@@ -16,6 +16,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
+from urllib.parse import urlencode
 
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.cluster.plan import LOOPBACK, Plan, free_ports
@@ -37,6 +38,13 @@ SCRAPE_S: Final = 5
 RETENTION: Final = "2d"
 READY_S: Final = 30.0
 STOP_S: Final = 20.0
+MAIN_QUERIES: Final = {
+    "decisions/s": "sum(irate(veltrix_decisions_total[15s]))",
+    "undecided": "sum(max by (partition) (veltrix_undecided_estimate))",
+    "mails/s": 'sum(irate(veltrix_notice_attempts_total{outcome="accepted"}[15s]))',
+    "processes up": 'sum(up{job="veltrix"})',
+}
+"""The queries that show a fault best, by their unit."""
 _PORTS_FILE: Final = "watching.json"
 _DIRECTORY: Final = "watching"
 _READY_PATHS: Final = {PROMETHEUS: "/-/ready", ALERTMANAGER: "/-/ready", GRAFANA: "/api/health"}
@@ -124,6 +132,15 @@ class Monitoring:
         programs = self._programs()
         return [self._status_of(name, ports[name], bool(programs.get(name))) for name in MONITORS]
 
+    def url(self, name: str) -> str:
+        return _url(self._ports()[name])
+
+    def graphs_url(self) -> str:
+        """Return the URL of Grafana's dashboards, or else of Prometheus's graphs of the main queries."""
+        if self.cluster.registry.find(GRAFANA):
+            return f"{self.url(GRAFANA)}/dashboards"
+        return f"{self.url(PROMETHEUS)}/user/graphs.html"
+
     def _status_of(self, name: str, port: int, installed: bool) -> MonitorStatus:
         process = self.cluster.registry.find(name)
         if process is not None:
@@ -168,6 +185,7 @@ class Monitoring:
             directory / "prometheus.yml": prometheus_file(
                 targets(self.cluster.plan), str(rules), alertmanagers, SCRAPE_S
             ),
+            directory / "pages/graphs.html": _redirect_to_graphs(),
             directory / "alertmanager.yml": alertmanager_file(receivers, critical="nobody", warning="nobody"),
             directory / "grafana/datasources/veltrix.yml": grafana_source(_url(ports[PROMETHEUS])),
             directory / "grafana/dashboards/veltrix.yml": grafana_dashboards(str(directory / "boards")),
@@ -196,6 +214,7 @@ class Monitoring:
                 *command,
                 f"--storage.tsdb.path={data}",
                 f"--storage.tsdb.retention.time={RETENTION}",
+                f"--web.user-assets={directory / 'pages'}",
             ]
         elif name == ALERTMANAGER:
             # An empty cluster address disables Alertmanager's clustering.
@@ -242,6 +261,16 @@ def grafana_command(program: Path, directory: Path, port: int) -> tuple[list[str
         "GF_ANALYTICS_CHECK_FOR_UPDATES": "false",
     }
     return command, dict(os.environ) | settings
+
+
+def _redirect_to_graphs() -> str:
+    """Return a page that opens Prometheus's graphs, whose own URL is too long for a terminal."""
+    panels = {
+        f"g{number}.{name}": value
+        for number, query in enumerate(MAIN_QUERIES.values())
+        for name, value in {"expr": query, "tab": 0, "range_input": "5m"}.items()
+    }
+    return f'<meta http-equiv="refresh" content="0; url=/graph?{urlencode(panels)}">'
 
 
 def _url(port: int) -> str:

@@ -63,6 +63,11 @@ class Plan(Topology):
             return 10
         return -7 if self.profile is Profile.HA and node.kind in (Kind.KAFKA, Kind.ETCD) else 0
 
+    def spare_ports(self, count: int) -> list[int]:
+        """Return free loopback ports that no node will need when it starts."""
+        planned = {port for node in self.nodes for port in node.ports.values()}
+        return [port for port in free_ports(count + len(planned)) if port not in planned][:count]
+
     def nodes_matching(self, name: str) -> list[Node]:
         """Return the nodes that a name stands for: a node, all of a kind, all on a host, or "all". Raises
         `KeyError`."""

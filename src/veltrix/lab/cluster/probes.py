@@ -7,15 +7,18 @@ import json
 import logging
 import ssl
 import subprocess
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from veltrix.lab.cluster.launch import Launcher
 from veltrix.observability.diagnosis import CHECK_EXPLANATIONS
 from veltrix.ops.cluster_files.postgres import SUPERUSER
 from veltrix.ops.cluster_files.topology import Kind, Node
+
+if TYPE_CHECKING:
+    from confluent_kafka.admin import AdminClient
 
 TIMEOUT_S: Final = 1.0
 
@@ -151,30 +154,31 @@ def _probe_kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeRe
     return results
 
 
-def kafka_client(launcher: Launcher) -> dict[str, Any]:
-    """Return librdkafka's settings for the operator."""
+def kafka_admin(launcher: Launcher) -> AdminClient:
+    """Return a Kafka client for the operator, which soon gives up on a dead broker and logs nothing."""
+    from confluent_kafka.admin import AdminClient
+
     from veltrix.adapters.kafka.settings import client_config
     from veltrix.app.engines import kafka_settings
 
-    return client_config(kafka_settings(launcher.config(), "veltrix-probe"))
+    silent_logger = logging.getLogger("veltrix.lab.cluster.probes")
+    silent_logger.addHandler(logging.NullHandler())
+    silent_logger.propagate = False
+    settings: dict[str, Any] = {
+        **client_config(kafka_settings(launcher.config(), "veltrix-probe")),
+        "socket.timeout.ms": 1_000,
+        "socket.connection.setup.timeout.ms": 1_000,
+        "reconnect.backoff.max.ms": 200,
+    }
+    return AdminClient(settings, logger=silent_logger)
 
 
 def _leaderships(launcher: Launcher) -> dict[int, int]:
     """Return how many partitions each living broker leads."""
     from confluent_kafka import KafkaException
-    from confluent_kafka.admin import AdminClient
 
-    silent_logger = logging.getLogger("veltrix.lab.cluster.probes")
-    silent_logger.addHandler(logging.NullHandler())
-    silent_logger.propagate = False
-    settings: Mapping[str, Any] = {
-        **kafka_client(launcher),
-        "socket.timeout.ms": 1_000,
-        "socket.connection.setup.timeout.ms": 1_000,
-        "reconnect.backoff.max.ms": 200,
-    }
     try:
-        metadata = AdminClient(dict(settings), logger=silent_logger).list_topics(timeout=2 * TIMEOUT_S)
+        metadata = kafka_admin(launcher).list_topics(timeout=2 * TIMEOUT_S)
     except KafkaException:
         return {}
     counts = dict.fromkeys(metadata.brokers, 0)

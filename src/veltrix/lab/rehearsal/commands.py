@@ -6,6 +6,7 @@ import json
 import subprocess
 import sys
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
 
@@ -15,10 +16,19 @@ ORGANIZER: Final = "rehearsal"
 def new_key(cluster: LocalCluster) -> str:
     """Create an API key that may do everything, as an operator does."""
     scopes = ("--scope", "write", "--scope", "admin")
-    result = _veltrix(cluster, "key", "create", "--organizer", ORGANIZER, *scopes, "--json")
+    return _create(cluster, "key", "create", *scopes)["key"]
+
+
+def new_sign_in_path(cluster: LocalCluster) -> str:
+    """Create an owner of the organizer, and return the path that signs the owner in to the console."""
+    return urlsplit(_create(cluster, "member", "invite", "--name", "Demo")["url"]).path
+
+
+def _create(cluster: LocalCluster, *arguments: str) -> dict[str, str]:
+    result = _veltrix(cluster, *arguments, "--organizer", ORGANIZER, "--json")
     if result.returncode:
-        raise ClusterError(f"no API key could be made: {result.stderr.strip()}")
-    return str(json.loads(result.stdout)["key"])
+        raise ClusterError(f"veltrix {' '.join(arguments)} failed: {result.stderr.strip()}")
+    return dict(json.loads(result.stdout))
 
 
 def audit(cluster: LocalCluster) -> dict[str, Any]:

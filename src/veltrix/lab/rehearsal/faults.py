@@ -21,12 +21,15 @@ from typing import Final
 
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.cluster.network import Direction
-from veltrix.lab.cluster.probes import connect, kafka_client
+from veltrix.lab.cluster.probes import connect, kafka_admin
 from veltrix.lab.rehearsal.measures import OffsetWatcher
 from veltrix.lab.rehearsal.provider import Provider
 from veltrix.lab.rehearsal.slowdowns import slow_disk, throttled
 from veltrix.ops.cluster_files.topology import Kind, Node
 
+COMMAND_TOPIC: Final = "veltrix.commands"
+_LEADER_PROBES: Final = 5
+"""On a busy machine, even a healthy leader can miss a probe."""
 _LEADER_MOVE_TIMEOUT_S: Final = 30.0
 _FSYNC_DELAY_MS: Final = 50
 _PACKET_DELAY_MS: Final = 10
@@ -68,16 +71,15 @@ class FaultContext:
 
     def leader(self, kind: Kind) -> Node:
         """Return the leader of an engine. Raises `ClusterError` if there is none."""
-        node = self.cluster.leader_of(kind)
-        if node is None:
-            raise ClusterError(f"{kind.value} has no leader")
-        return node
+        for _ in range(_LEADER_PROBES):
+            if node := self.cluster.leader_of(kind):
+                return node
+        raise ClusterError(f"{kind.value} has no leader")
 
     def busiest_broker(self) -> Node:
         """Return the broker that leads most of the partitions under load."""
         leaders = partition_leaders(self.cluster, self.partitions)
-        number = Counter(leaders).most_common(1)[0][0] if leaders else 1
-        return next(node for node in self.cluster.plan.nodes_of(Kind.KAFKA) if node.number == number)
+        return max(self.cluster.plan.nodes_of(Kind.KAFKA), key=lambda node: leaders.count(node.number))
 
     def kill(self, *nodes: Node) -> None:
         """Kill nodes at once."""
@@ -120,11 +122,10 @@ class Fault:
 def partition_leaders(cluster: LocalCluster, partitions: Sequence[int]) -> list[int]:
     """Return the numbers of the brokers that lead these partitions of the command topic."""
     from confluent_kafka import KafkaException
-    from confluent_kafka.admin import AdminClient
 
-    admin = AdminClient(kafka_client(cluster.launcher))
+    admin = kafka_admin(cluster.launcher)
     try:
-        topic = admin.list_topics(topic="veltrix.commands", timeout=5).topics["veltrix.commands"]
+        topic = admin.list_topics(topic=COMMAND_TOPIC, timeout=5).topics[COMMAND_TOPIC]
     except (KafkaException, KeyError) as error:
         raise ClusterError(f"Kafka does not say who leads: {error}") from error
     return [topic.partitions[partition].leader for partition in partitions if partition in topic.partitions]

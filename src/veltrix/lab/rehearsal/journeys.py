@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -11,24 +11,42 @@ from veltrix.lab.browsers.command import execute
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.browsers.report import BrowserReport
 from veltrix.lab.browsers.visit import Visit
-from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
+from veltrix.lab.load.options import SINGLES_ONLY, Gaps, LoadOptions
 from veltrix.lab.load.progress import ProgressListener
+from veltrix.lab.rehearsal.interruptions import StatusCallback
 from veltrix.lab.rehearsal.stage import Stage
 
+WAIT_GOAL_S: Final = 3.0
+"""The longest that a buyer should wait without a fault."""
+_TRIAL_WAIT_MAX_S: Final = WAIT_GOAL_S / 2
+"""A short trial must leave room for the outliers of a long run, and for the work of a failover."""
 _CAPACITY: Final = 100_000
 _TIME_ON_PAYMENT_PAGE_S: Final = 2.0
 _BROWSER_TIMEOUT_S: Final = 90.0
 
 
+async def open_paid_event(stage: Stage, **changes: object) -> str:
+    """Open an event whose tickets are paid online, and return its id."""
+    return await stage.shop().open_event(_CAPACITY, payment={"online": {}}, **changes)
+
+
 async def browse(
-    stage: Stage, load: LoadOptions, progress: ProgressListener, *, is_paid: bool
+    stage: Stage,
+    load: LoadOptions,
+    event: str | None,
+    progress: ProgressListener | None = None,
+    admit: Callable[[Visit], bool] | None = None,
 ) -> BrowserReport:
-    """Open an event, and let people order through the load balancer. Nobody reloads a page."""
-    url = stage.url
-    if is_paid:
-        url += f"/e/{await stage.shop().open_event(_CAPACITY, payment={'online': {}})}"
+    """Let people order through the load balancer, for `event` or a new free one. Nobody reloads a page."""
+    url = f"{stage.url}/e/{event}" if event else stage.url
     load = replace(
-        load, url=url, other_urls=(), capacity=_CAPACITY, mix=SINGLES_ONLY, timeout_s=_BROWSER_TIMEOUT_S
+        load,
+        url=url,
+        other_urls=(),
+        capacity=_CAPACITY,
+        mix=SINGLES_ONLY,
+        timeout_s=_BROWSER_TIMEOUT_S,
+        gaps=Gaps.UNIFORM,  # exponential gaps are often long enough to hide a failover
     )
     webhooks: list[asyncio.Task[None]] = []
 
@@ -38,10 +56,28 @@ async def browse(
         return stage.provider.checkout_at(page_url).form["success_url"]
 
     try:
-        return await execute(BrowserOptions(load=load, reloads=0.0, pay=pay), progress)
+        return await execute(BrowserOptions(load=load, reloads=0.0, pay=pay, admit=admit), progress)
     finally:
         for webhook in webhooks:
             webhook.cancel()
+
+
+async def fit_rate(
+    highest_per_s: float, trial: Callable[[float], Awaitable[float]], report_status: StatusCallback
+) -> float:
+    """Warm up, and return the rate that this machine holds: `highest_per_s`, half of it, or else a quarter.
+
+    `trial` runs the load at a rate, without a fault, and returns the longest wait.
+    """
+    lowest_per_s = highest_per_s / 4
+    report_status("Warming up")
+    await trial(highest_per_s / 2)
+    for rate_per_s in (highest_per_s, highest_per_s / 2):
+        wait_s = await trial(rate_per_s)
+        report_status(f"At {rate_per_s:g} people a second, the longest wait is {wait_s:.1f} s")
+        if wait_s <= _TRIAL_WAIT_MAX_S:
+            return rate_per_s
+    return lowest_per_s
 
 
 def longest_wait_s(visits: Sequence[Visit]) -> float:

@@ -20,6 +20,7 @@ from veltrix.ops.cluster_files.topology import Node
 
 STALL_MIN_S: Final = 0.25
 SCRAPE_INTERVAL_S: Final = 0.25
+_SAMPLES_MAX: Final = 10_000
 _SCRAPE_TIMEOUT_S: Final = 0.5
 _METRIC_LINE: Final = re.compile(
     rb'^veltrix_(next_offset\{partition="(\d+)"\}|fenced_total|terms_held) ([0-9.e+]+)$', re.MULTILINE
@@ -105,6 +106,7 @@ class OffsetWatcher:
 
     nodes: Sequence[Node]
     samples: dict[str, list[MetricsSample]] = field(default_factory=dict)
+    interval_s: float = SCRAPE_INTERVAL_S
 
     async def watch(self) -> None:
         """Run until cancelled."""
@@ -123,7 +125,8 @@ class OffsetWatcher:
                     await http.close()
                 else:
                     samples.append(read_sample(response.body))
-                await asyncio.sleep(SCRAPE_INTERVAL_S)
+                    del samples[:-_SAMPLES_MAX]
+                await asyncio.sleep(self.interval_s)
         finally:
             await http.close()
 

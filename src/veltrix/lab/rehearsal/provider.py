@@ -16,7 +16,7 @@ from urllib.parse import parse_qsl
 import httpx2
 import uvicorn
 from starlette.requests import Request
-from starlette.responses import JSONResponse
+from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from veltrix.adapters.payment_providers.stripe import signature
@@ -24,6 +24,10 @@ from veltrix.adapters.payment_providers.stripe import signature
 API_KEY: Final = "rk_live_rehearsal"
 SIGNING_SECRET: Final = "whsec_rehearsal"  # noqa: S105 - of the stand-in
 _WEBHOOK_RETRY_S: Final = 10.0
+_PAGE_PATH: Final = "/pay/"
+_PAGE: Final = """<!DOCTYPE html><html lang="en"><title>Simulated payment</title>
+<form method="post" style="font: 1.2rem system-ui; margin: 20vh 1rem; text-align: center">
+<h1>Simulated payment</h1><p>No money moves.</p><button style="font: inherit">Pay</button></form>"""
 
 Json = dict[str, Any]
 
@@ -34,6 +38,7 @@ class Checkout:
 
     id: str
     form: Mapping[str, str]
+    provider_url: str
     status: str = "open"
     refunds: list[Json] = field(default_factory=list)
 
@@ -57,7 +62,7 @@ class Checkout:
             "payment_status": "paid" if is_paid else "unpaid",
             "currency": self.form["line_items[0][price_data][currency]"],
             "amount_total": self.amount_minor,
-            "url": f"https://provider.invalid/{self.id}",
+            "url": f"{self.provider_url}{_PAGE_PATH}{self.id}",
             "payment_intent": self.id if is_paid else None,
         }
 
@@ -97,21 +102,32 @@ class Provider:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
+        session = request.url.path.removeprefix(_PAGE_PATH)
+        response = await (self._page(request, session) if session in self.checkouts else self._api(request))
+        await response(scope, receive, send)
+
+    async def _page(self, request: Request, session: str) -> Response:
+        """Let a person pay in a real browser."""
+        if request.method != "POST":
+            return HTMLResponse(_PAGE)
+        await self.pay(session)
+        return RedirectResponse(self.checkouts[session].form["success_url"], 303)
+
+    async def _api(self, request: Request) -> Response:
         form = {**request.query_params, **dict(parse_qsl((await request.body()).decode()))}
         key = request.headers.get("idempotency-key") or secrets.token_hex()
         if self.is_down:
-            await JSONResponse({}, 503)(scope, receive, send)
-            return
+            return JSONResponse({}, 503)
         result = self._results.get(key) or self._handle(request.method, request.url.path, form)
         if result is not None and request.method == "POST":
             self._results[key] = result
-        await JSONResponse(result or {}, 400 if result is None else 200)(scope, receive, send)
+        return JSONResponse(result or {}, 400 if result is None else 200)
 
     def _handle(self, method: str, path: str, form: Mapping[str, str]) -> Json | None:
         """Return the response body for a Stripe API request, or None for a 400 response."""
         match method, *path.split("/")[2:]:
             case "POST", "checkout", "sessions":
-                checkout = Checkout(f"cs_{secrets.token_hex(8)}", form)
+                checkout = Checkout(f"cs_{secrets.token_hex(8)}", form, self.url)
                 return self.checkouts.setdefault(checkout.id, checkout).to_json()
             case "GET", "checkout", "sessions", session if session in self.checkouts:
                 return self.checkouts[session].to_json()
@@ -161,5 +177,5 @@ async def running_provider(
         try:
             yield provider
         finally:
-            server.should_exit = True
+            server.should_exit = server.force_exit = True
             await serving

@@ -11,9 +11,10 @@ from __future__ import annotations
 import asyncio
 import secrets
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from math import ceil
 from typing import Any, Final
 
@@ -26,15 +27,18 @@ from veltrix.lab.load.options import LoadOptions, Mix
 from veltrix.lab.load.report import LoadReport
 from veltrix.lab.rehearsal.buyers import Buyers
 from veltrix.lab.rehearsal.commands import audit
-from veltrix.lab.rehearsal.faults import Fault, FaultContext, Measure
+from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME, Fault, FaultContext, Measure
 from veltrix.lab.rehearsal.fencing import RehearsalTimeline, fencing_evidence
-from veltrix.lab.rehearsal.journeys import browse, longest_wait_s, wait_after_s
+from veltrix.lab.rehearsal.interruptions import StatusCallback, in_thread
+from veltrix.lab.rehearsal.journeys import browse, fit_rate, longest_wait_s, open_paid_event, wait_after_s
 from veltrix.lab.rehearsal.measures import OffsetWatcher, acceptance_times, decision_times, longest_stall
 from veltrix.lab.rehearsal.report import CHECKS, MONEY_CHECK, NO_TICKET_CHECK, Result
 from veltrix.lab.rehearsal.stage import PATIENCE_S, Stage
 from veltrix.ops.cluster_files.topology import Kind
 
 READY_TIMEOUT_S: Final = 240.0
+_COLD_START_S: Final = 600.0
+"""How much longer clients retry if the whole cluster must start again, which takes minutes on few cores."""
 _READY_RETRY_S: Final = 2.0
 _POLL_S: Final = 0.1
 _REQUEST_TIMEOUT_S: Final = 8.0
@@ -44,11 +48,11 @@ _CONNECTIONS_MIN: Final = 30
 _RATE_FACTOR_WITH_BUYERS: Final = 0.05
 """The factor that reduces the load during long outages, in which `Buyers` test payments."""
 _BROWSER_SHARE: Final = 0.125
+_BROWSERS_MIN_PER_S: Final = 1.0
+"""With fewer browsers, a fault of a few seconds might meet none."""
 _EXAMPLES_MAX: Final = 10
 _REQUEST_MIX: Final = Mix(impatient=0.35)
 """The request mix. Impatient clients send `Prefer: wait=0`, so their responses measure intake alone."""
-
-StatusCallback = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,18 +93,30 @@ class _StartCounter:
         """Ignore the progress."""
 
 
+async def fit_to_machine(stage: Stage, rehearsal: Rehearsal, report_status: StatusCallback) -> Rehearsal:
+    """Warm the cluster up, and return the rehearsal with a rate that this machine holds."""
+
+    async def trial(rate_per_s: float) -> float:
+        short = replace(rehearsal, rate_per_s=rate_per_s, warm_up_s=0, cool_down_s=0)
+        loads, browser_loads = await _start_loads(stage, FAULTS_BY_NAME["nothing"], short, _StartCounter())
+        await asyncio.gather(*loads, *browser_loads)
+        return max(longest_wait_s(load.result().visits) for load in browser_loads)
+
+    return replace(rehearsal, rate_per_s=await fit_rate(rehearsal.rate_per_s, trial, report_status))
+
+
 async def rehearse(
     stage: Stage, fault: Fault, rehearsal: Rehearsal, report_status: StatusCallback = lambda text: None
 ) -> Result:
     """Rehearse one fault. Raises `ClusterError` if that is not possible."""
     cluster = stage.cluster
     report_status("waiting until all is ready")
-    await _wait_until_ready(cluster)
+    await wait_until_ready(cluster)
     context = FaultContext(cluster, (), OffsetWatcher(cluster.plan.nodes_of(Kind.PROCESSING)), stage.provider)
     if fault.prepare is not None:
         report_status("setting the scene")
         await asyncio.to_thread(fault.prepare, context)
-        await _wait_until_ready(cluster)
+        await wait_until_ready(cluster)
     fault = replace(fault, duration_s=fault.duration_s * rehearsal.fault_duration_factor)
     buyers = None
     try:
@@ -127,16 +143,8 @@ async def _rehearse_under_load(
     buyers: Buyers | None,
 ) -> Result:
     cluster, offsets, started = context.cluster, context.offsets, _StartCounter()
+    loads, browser_loads = await _start_loads(stage, fault, rehearsal, started)
     watcher = asyncio.create_task(offsets.watch())
-    loads = [
-        asyncio.create_task(execute(options, started)) for options in _load_options(stage, fault, rehearsal)
-    ]
-    browsing = replace(rehearsal, rate_per_s=rehearsal.rate_per_s * _BROWSER_SHARE, events=2)
-    browser_loads = [
-        asyncio.create_task(browse(stage, options, started, is_paid=is_paid))
-        for options, is_paid in zip(_load_options(stage, fault, browsing), (False, True), strict=True)
-        if not fault.is_total_outage
-    ]
     timeline, money_violations = RehearsalTimeline(), list[str]()
     try:
         await started.wait_for([*loads, *browser_loads])
@@ -160,7 +168,7 @@ async def _rehearse_under_load(
             timeline.payments_checked_s = time.monotonic()
         reports, browser_reports = await asyncio.gather(*loads), await asyncio.gather(*browser_loads)
         try:
-            await _wait_until_ready(cluster, after_fault=True)
+            await wait_until_ready(cluster, after_fault=True)
         except ClusterError as error:
             timeline.restart_error = f"not all came back: {error}".partition("\n")[0]
         timeline.ready_s = time.monotonic()
@@ -172,6 +180,25 @@ async def _rehearse_under_load(
     audit_report = await asyncio.to_thread(audit, cluster)
     result = _evaluate(fault, context, timeline, reports, browser_reports, audit_report)
     return result if buyers is None else _with_payments(result, buyers, timeline, money_violations)
+
+
+async def _start_loads(
+    stage: Stage, fault: Fault, rehearsal: Rehearsal, started: _StartCounter
+) -> tuple[list[asyncio.Task[LoadReport]], list[asyncio.Task[BrowserReport]]]:
+    """Start the API clients and the browsers."""
+    events = [] if fault.is_total_outage else [None, await open_paid_event(stage)]
+    browsers_per_s = max(
+        rehearsal.rate_per_s * _BROWSER_SHARE, 0 if fault.with_buyers else _BROWSERS_MIN_PER_S
+    )
+    browsing = replace(rehearsal, rate_per_s=browsers_per_s, events=2)
+    loads = [
+        asyncio.create_task(execute(options, started)) for options in _load_options(stage, fault, rehearsal)
+    ]
+    browser_loads = [
+        asyncio.create_task(browse(stage, options, event, started))
+        for options, event in zip(_load_options(stage, fault, browsing), events, strict=False)
+    ]
+    return loads, browser_loads
 
 
 def _with_payments(
@@ -214,7 +241,7 @@ def _load_options(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[
             mix=_REQUEST_MIX,
             timeout_s=_REQUEST_TIMEOUT_S,
             wait_s=_DECISION_WAIT_S,
-            patience_s=fault_duration_s + PATIENCE_S,
+            patience_s=fault_duration_s + PATIENCE_S + (_COLD_START_S if fault.is_total_outage else 0),
             spools=mail_directories,
             mail_timeout_s=_MAIL_TIMEOUT_S,
         )
@@ -231,7 +258,7 @@ def _busy_partitions(offsets: OffsetWatcher) -> list[int]:
     return sorted(partition for partition in partitions if len(offsets.progress_times(partition)) > 2)
 
 
-async def _wait_until_ready(cluster: LocalCluster, *, after_fault: bool = False) -> None:
+async def wait_until_ready(cluster: LocalCluster, *, after_fault: bool = False) -> None:
     """Restart any stopped nodes, and wait until all nodes are ready."""
     nodes = cluster.plan.nodes
     deadline_s = time.monotonic() + READY_TIMEOUT_S
@@ -239,7 +266,7 @@ async def _wait_until_ready(cluster: LocalCluster, *, after_fault: bool = False)
         with suppress(ClusterError):
             await asyncio.to_thread(cluster.start, nodes)
         try:
-            await asyncio.to_thread(cluster.wait_ready, nodes, lambda *_: None, READY_TIMEOUT_S / 4)
+            await in_thread(partial(cluster.wait_ready, nodes, timeout_s=READY_TIMEOUT_S / 4))
         except ClusterError:
             if time.monotonic() > deadline_s:
                 raise

@@ -39,7 +39,7 @@ CHECKS: Final = (
 )
 """The names of the checks."""
 _AFTER_RECOVERY_GOAL_S: Final = 5.0
-_STYLES: Final = {"PASS": "green", "SLOW": "yellow", "FAIL": "red"}
+VERDICT_STYLES: Final = {"PASS": "green", "SLOW": "yellow", "FAIL": "red"}
 BEGIN_MARKER: Final = "<!-- rehearsed: written by veltrix cluster rehearse -->"
 END_MARKER: Final = "<!-- end of rehearsed -->"
 
@@ -183,7 +183,7 @@ def group_by_fault(results: Iterable[Result]) -> list[Row]:
 
 def print_result(result: Result, console: Console) -> None:
     """Print one result as soon as it is known."""
-    text = Text.assemble((f"{result.verdict:<5}", _STYLES[result.verdict]), f"{result.fault}: ")
+    text = Text.assemble((f"{result.verdict:<5}", VERDICT_STYLES[result.verdict]), f"{result.fault}: ")
     if result.error:
         text.append(result.error)
     else:
@@ -219,7 +219,7 @@ def print_table(results: Sequence[Result], console: Console) -> None:
             f"{row.pause_s:.1f}",
             "" if goal_s is None else f"{goal_s:g}",
             *row.user_impact_cells(),
-            Text(row.verdict, style=_STYLES[row.verdict]),
+            Text(row.verdict, style=VERDICT_STYLES[row.verdict]),
         )
     console.print(table)
     console.print("Times are in seconds, and the worst of each fault.")

@@ -3,26 +3,26 @@
 from __future__ import annotations
 
 import asyncio
-import signal
-from collections.abc import AsyncIterator, Iterator
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+import json
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 import httpx2
 
-from veltrix.lab.cluster.local import STOP_S, ClusterError, LocalCluster
-from veltrix.lab.cluster.plan import LOOPBACK, free_ports
-from veltrix.lab.cluster.processes import stop_all
+from veltrix.lab.cluster.local import BALANCER, VARIABLES_FILE, ClusterError, LocalCluster
+from veltrix.lab.cluster.plan import LOOPBACK
 from veltrix.lab.load.client import ClientError
 from veltrix.lab.rehearsal.commands import ORGANIZER, new_key
+from veltrix.lab.rehearsal.interruptions import StatusCallback, in_thread
 from veltrix.lab.rehearsal.provider import API_KEY, SIGNING_SECRET, Provider, running_provider
 from veltrix.lab.rehearsal.shop import Shop
 from veltrix.ops.cluster_files.generator import TEMPLATES
 from veltrix.ops.cluster_files.topology import Kind
 
 PATIENCE_S: Final = 120.0
-_BALANCER: Final = "load-balancer"
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,11 +40,18 @@ class Stage:
 
 
 @asynccontextmanager
-async def set_up_stage(cluster: LocalCluster) -> AsyncIterator[Stage]:
-    """Yield a `Stage`. The registration nodes are restarted to use it, and again on exit."""
+async def set_up_stage(
+    cluster: LocalCluster, report_status: StatusCallback = lambda text: None
+) -> AsyncIterator[Stage]:
+    """Yield a `Stage`.
+
+    If the cluster runs, its registration nodes are restarted to use the stage, and again on exit. Otherwise
+    the cluster is started, and the caller must stop it.
+    """
     nodes = cluster.plan.nodes_of(Kind.REGISTRATION)
     async with AsyncExitStack() as stack:
-        url = stack.enter_context(_load_balancer(cluster))
+        stack.callback(cluster.end_rehearsal)
+        url = _start_load_balancer(cluster)
         client = await stack.enter_async_context(httpx2.AsyncClient(trust_env=False))
         provider = await stack.enter_async_context(
             running_provider(cluster.plan.gateway, client, f"{url}/payment-notices/stripe/{ORGANIZER}")
@@ -54,10 +61,14 @@ async def set_up_stage(cluster: LocalCluster) -> AsyncIterator[Stage]:
             "VELTRIX_HTTP_PUBLIC_URL": url,
             "VELTRIX_HTTP_TRUSTED_PROXIES": f"{cluster.plan.gateway}/32",
         }
-        key = await asyncio.to_thread(new_key, cluster)
-        stage = Stage(replace(cluster, variables=variables), url, key, provider, client)
-        stack.push_async_callback(asyncio.to_thread, cluster.restart, nodes)
-        await asyncio.to_thread(stage.cluster.restart, nodes)
+        (cluster.directory / VARIABLES_FILE).write_text(json.dumps(variables), encoding="utf-8")
+        staged = replace(cluster, variables=variables)
+        if cluster.is_running:
+            stack.push_async_callback(asyncio.to_thread, replace(cluster, variables={}).restart, nodes)
+            await in_thread(partial(staged.restart, nodes), report_status)
+        else:
+            await in_thread(staged.up, report_status)
+        stage = Stage(staged, url, await asyncio.to_thread(new_key, cluster), provider, client)
         try:
             await stage.shop().connect_stripe(API_KEY, SIGNING_SECRET)
         except ClientError as error:
@@ -65,19 +76,15 @@ async def set_up_stage(cluster: LocalCluster) -> AsyncIterator[Stage]:
         yield stage
 
 
-@contextmanager
-def _load_balancer(cluster: LocalCluster) -> Iterator[str]:
-    """Run HAProxy with production's health checks and timeouts, and yield its URL."""
-    address = f"{LOOPBACK}:{free_ports(1)[0]}"
+def _start_load_balancer(cluster: LocalCluster) -> str:
+    """Start HAProxy with production's health checks and timeouts, and return its URL."""
+    address = f"{LOOPBACK}:{cluster.plan.spare_ports(1)[0]}"
     servers = [f"{node.name} {node.endpoint('http')}" for node in cluster.plan.nodes_of(Kind.REGISTRATION)]
     configuration = cluster.directory / "run" / "haproxy.cfg"
+    configuration.parent.mkdir(exist_ok=True)
     configuration.write_text(
         TEMPLATES.get_template("balancer.cfg.j2").render(address=address, servers=servers), encoding="utf-8"
     )
     command = [str(cluster.tools.haproxy()), "-f", str(configuration)]
-    process = cluster.registry.start(_BALANCER, command, cluster.directory)
-    try:
-        yield f"http://{address}"
-    finally:
-        stop_all([process], signal.SIGTERM, STOP_S)
-        cluster.registry.forget(_BALANCER)
+    cluster.registry.start(BALANCER, command, cluster.directory)
+    return f"http://{address}"

@@ -1,0 +1,153 @@
+"""Starts the demo's cluster with its monitoring, runs the sale, and stops everything."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import sys
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from rich.console import Console
+
+from veltrix.domain.identifiers import partition_of
+from veltrix.lab.cluster.local import PLAN_FILE, ClusterError, LocalCluster
+from veltrix.lab.cluster.monitoring import PROMETHEUS, Monitoring
+from veltrix.lab.cluster.plan import Profile
+from veltrix.lab.cluster.tools import Tools
+from veltrix.lab.cluster_demo import watching
+from veltrix.lab.cluster_demo.recording import Recording
+from veltrix.lab.cluster_demo.report import REPORT_FILE, write_report
+from veltrix.lab.cluster_demo.sale import Sale
+from veltrix.lab.cluster_demo.view import View
+from veltrix.lab.rehearsal.commands import ORGANIZER, new_sign_in_path
+from veltrix.lab.rehearsal.faults import FaultContext
+from veltrix.lab.rehearsal.interruptions import in_thread, run_and_clean_up
+from veltrix.lab.rehearsal.journeys import open_paid_event
+from veltrix.lab.rehearsal.measures import OffsetWatcher
+from veltrix.lab.rehearsal.stage import Stage, set_up_stage
+from veltrix.ops.cluster_files.topology import SERVICES, Kind
+
+DIRECTORY: Final = Path("var/demo-cluster")
+_PROGRAM: Final = os.path.relpath(Path(sys.executable).with_name("veltrix"))
+_SLUG: Final = "concert"
+
+
+class ClusterDemo:
+    """One run of the demo, on a new cluster that replaces that of the last run."""
+
+    def __init__(self, tools: Tools, console: Console) -> None:
+        self._console = console
+        self._cluster = _new_cluster(tools)
+        self._monitoring = Monitoring(self._cluster)
+        self._recording = Recording()
+        self._sign_in_note = ""
+        self._view = View(self._cluster.plan, self._recording, console)
+
+    def run(self) -> bool:
+        """Return whether the demo passed. In a terminal, the cluster stays up until a signal arrives."""
+        try:
+            run_and_clean_up(self._run(), self._stop)
+        except KeyboardInterrupt:
+            if not self._recording.verdict:
+                raise
+        except ExceptionGroup as errors:
+            raise errors.exceptions[0] from None
+        self._print_result()
+        return not self._recording.failures
+
+    async def _run(self) -> None:
+        recording = self._recording
+        recording.announce("Starting three nodes each of etcd, Kafka and PostgreSQL, and the services")
+        async with asyncio.TaskGroup() as group:
+            tasks = [group.create_task(self._view.run())]
+            async with set_up_stage(self._cluster, recording.show_progress) as stage:
+                event = await self._open_shop(stage)
+                deciders = self._cluster.plan.nodes_of(Kind.PROCESSING)
+                offsets = OffsetWatcher(deciders, interval_s=watching.INTERVAL_S)
+                context = FaultContext(stage.cluster, [partition_of(event)], offsets)
+                watchers = (
+                    offsets.watch(),
+                    watching.watch_nodes(context, recording),
+                    watching.watch_brokers(context, recording),
+                    watching.watch_prometheus(stage.client, self._monitoring.url(PROMETHEUS), recording),
+                )
+                tasks += map(group.create_task, watchers)
+                try:
+                    await self._play(Sale(stage, event, context, recording))
+                finally:
+                    for task in tasks:
+                        task.cancel()
+
+    async def _open_shop(self, stage: Stage) -> str:
+        """Start the monitoring, open the event, and show their addresses. Return the event's id."""
+        recording = self._recording
+        recording.announce("Starting the monitoring, and opening an event")
+        problems, sign_in_path, event = await asyncio.gather(
+            in_thread(self._monitoring.up, recording.show_progress),
+            asyncio.to_thread(new_sign_in_path, stage.cluster),
+            open_paid_event(stage, slug=_SLUG, title="The show must go on"),
+        )
+        if problems:
+            raise ClusterError(problems[0])
+        recording.hints = {
+            "Shop": f"{stage.url}/e/{ORGANIZER}/{_SLUG}",
+            "Graphs": self._monitoring.graphs_url(),
+        }
+        # The live view would break this link into two lines.
+        self._sign_in_note = f"Console: {stage.url}{sign_in_path}"
+        for label, url in recording.hints.items():
+            recording.note(f"{label}: {url}")
+        recording.note(self._sign_in_note)
+        return event
+
+    async def _play(self, sale: Sale) -> None:
+        recording = self._recording
+        await sale.play()
+        write_report(recording, DIRECTORY)
+        if recording.failures or not sys.stdout.isatty():
+            return
+        self._print_result()
+        recording.note(self._sign_in_note)
+        recording.hints["Kill a node"] = f"{_PROGRAM} cluster kill etcd-1 -d {DIRECTORY}"
+        recording.hints["Revive all"] = f"{_PROGRAM} cluster up -d {DIRECTORY}"
+        recording.announce("Passed. Your turn: buy a ticket, and kill a node from another terminal")
+        await sale.sell(recording.rate_per_s)
+        recording.announce("The simulated buyers have left")
+        await asyncio.Event().wait()
+
+    def _print_result(self) -> None:
+        self._view.print_result()
+        report = self._cluster.directory / REPORT_FILE
+        self._console.print(f"\nReport: {report.as_uri()}", markup=False, soft_wrap=True)
+
+    def _stop(self) -> None:
+        """Stop quickly. Only PostgreSQL ends gracefully, because it has shared memory to release."""
+        cluster = self._cluster
+        with suppress(OSError):  # the terminal may be gone
+            sys.stderr.write("Stopping the cluster\n")
+        cluster.kill(cluster.plan.nodes_of(*SERVICES, Kind.KAFKA))
+        cluster.stop(cluster.plan.nodes_of(Kind.POSTGRES))
+        cluster.kill(cluster.plan.nodes)
+        self._monitoring.down()
+        cluster.down()
+
+
+def _new_cluster(tools: Tools) -> LocalCluster:
+    directory = DIRECTORY.resolve()
+    if (directory / PLAN_FILE).exists():
+        previous = LocalCluster.open(directory, tools)
+        if previous.is_running:
+            raise ClusterError(
+                "the cluster of another demo is running", f"{_PROGRAM} cluster down -d {DIRECTORY}"
+            )
+        previous.remove()
+        shutil.rmtree(directory, ignore_errors=True)
+    cluster, _ = LocalCluster.create(directory, tools, Profile.HA)
+    # On few cores, TLS handshakes keep the brokers from their heartbeats, and prolong the start.
+    plan = replace(cluster.plan, is_secured=False)
+    plan.write(directory / PLAN_FILE)
+    return replace(cluster, plan=plan)
