@@ -23,6 +23,8 @@ from veltrix.ports.errors import Unavailable
 _INITIAL_LOOKBACK: Final = 64
 """How many messages at the end are read first: the last one may contain no fact."""
 _POLL_TIMEOUT_S: Final = 2.0
+_FETCH_WAIT_MS: Final = 5
+"""How long a broker holds the fetch at a partition's end. The next partition waits for that fetch."""
 _LOG_LEVEL_CRITICAL: Final = 2
 
 
@@ -42,11 +44,11 @@ class LastFactFinder:
 
     async def last_seq(self, partition: int) -> int:
         """Return the greatest sequence number in a partition of the fact topic, or 0 if it has no facts."""
-        low, high = await self._admin.bounds(self._settings.facts, partition)
         lookback = _INITIAL_LOOKBACK
         loop = asyncio.get_running_loop()
         self._active_requests += 1
         try:
+            low, high = await self._admin.bounds(self._settings.facts, partition)
             while high > low:
                 start = max(low, high - lookback)
                 seq = await loop.run_in_executor(self._thread, self._read_last_seq, partition, start, high)
@@ -97,7 +99,12 @@ async def published_facts(settings: KafkaSettings, partition: int, after_seq: in
 
 def _create_consumer(settings: KafkaSettings) -> Consumer:
     return Consumer(
-        consumer_config(settings) | {"log_level": _LOG_LEVEL_CRITICAL, "enable.partition.eof": True}
+        consumer_config(settings)
+        | {
+            "log_level": _LOG_LEVEL_CRITICAL,
+            "enable.partition.eof": True,
+            "fetch.wait.max.ms": _FETCH_WAIT_MS,
+        }
     )
 
 

@@ -12,6 +12,7 @@ import asyncio
 import logging
 import os
 import random
+from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, TypeVar
@@ -65,11 +66,12 @@ class Postgres:
         """How recent the newest known primary is. A server with a lower value is a former primary."""
         self._generation = 0
         """Rises when a connection is lost. Connections of earlier generations are not reused."""
-        self._connect_lock = asyncio.Lock()
+        self._requests: deque[asyncio.Future[Link]] = deque()
+        """The calls that have a slot, and wait for the next connection that is opened or released."""
+        self._connecting: asyncio.Task[None] | None = None
         self._waiting = 0
         self._failovers = 0
         self._last_primary: Address | None = None
-        self._failed_searches = 0
         self._consecutive_failures = 0
         self._last_search_error = ""
         self._since_answer: Stopwatch | None = None
@@ -235,7 +237,7 @@ class Postgres:
         try:
             if self._closed:
                 raise Unavailable("the store is closed")
-            return self._take_idle() or await self._open_connection()
+            return self._take_idle() or await self._request_link()
         except BaseException:
             self._slots.release()
             raise
@@ -268,7 +270,15 @@ class Postgres:
         if stale or link.connection.is_closed() or link.connection.is_in_transaction():
             self._discard(link)
         else:
-            self._idle.append(link)
+            self._offer(link)
+
+    def _offer(self, link: Link) -> None:
+        """Pass a free connection to the call that has waited longest, or keep it as idle."""
+        while self._requests:
+            if not (request := self._requests.popleft()).done():
+                request.set_result(link)
+                return
+        self._idle.append(link)
 
     def _discard(self, link: Link) -> None:
         if link in self._links:
@@ -284,25 +294,29 @@ class Postgres:
                 self._discard(idle)
             self._idle.clear()
 
-    async def _open_connection(self) -> Link:
-        """Connect to the primary, unless a connection became idle meanwhile.
+    def _request_link(self) -> asyncio.Future[Link]:
+        self._requests.append(asyncio.Future())
+        if self._connecting is None or self._connecting.done():
+            self._connecting = self._spawn(self._open_connections())
+        return self._requests[-1]
 
-        Connections are opened one at a time, because a burst of logins would stall a new primary. If another
-        caller's search for the primary fails while this caller waits, both get the same error.
+    async def _open_connections(self) -> None:
+        """Connect to the primary while calls are waiting. A failure ends all these calls.
+
+        Connections are opened one at a time, because a burst of logins would stall a new primary.
         """
-        stopwatch = Stopwatch()
-        failed_searches_before = self._failed_searches
-        async with self._connect_lock:
-            if idle := self._take_idle():
-                return idle
-            link = await self._connect_to_known_primary()
-            if link is None and self._failed_searches != failed_searches_before:
-                raise Unavailable(self._last_search_error)
-            link = link or await self._search_primary()
-        self._meters.connected(stopwatch.seconds())
-        link.generation = self._generation
-        self._links.append(link)
-        return link
+        try:
+            while self._requests:
+                stopwatch = Stopwatch()
+                link = await self._connect_to_known_primary() or await self._search_primary()
+                self._meters.connected(stopwatch.seconds())
+                link.generation = self._generation
+                self._links.append(link)
+                self._offer(link)
+        except Exception as error:
+            while self._requests:
+                if not (request := self._requests.popleft()).done():
+                    request.set_exception(error)
 
     async def _connect_to_known_primary(self) -> Link | None:
         """Connect to the last known primary. Return None if there is none or it is no longer the primary."""
@@ -331,7 +345,6 @@ class Postgres:
             )
         except Unavailable as error:
             self._consecutive_failures += 1
-            self._failed_searches += 1
             self._last_search_error = str(error)
             self._meters.connection_failed(TIMEOUT_MESSAGE in self._last_search_error)
             raise

@@ -112,3 +112,24 @@ async def test_client_is_closed_when_queued_queries_are_cancelled(monkeypatch: p
     await _wait_until_idle(tail)
     assert (_BlockingConsumer.peak_count, _BlockingConsumer.open_count) == (1, 0)
     tail.close()
+
+
+async def test_client_stays_open_for_a_query_that_awaits_its_offsets(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(published_facts, "Consumer", _FakeConsumer)
+    monkeypatch.setattr(_FakeConsumer, "open_count", 0)
+    answers = asyncio.Semaphore(1)
+
+    async def bounds_in_turn(name: str, partition: int) -> tuple[int, int]:
+        await answers.acquire()
+        return await _bounds(name, partition)
+
+    admin: Any = SimpleNamespace(bounds=bounds_in_turn)
+    tail = LastFactFinder(KafkaSettings(("127.0.0.1:1",)), admin)
+    first, second = (asyncio.create_task(tail.last_seq(partition)) for partition in range(2))
+    await first
+    await _wait_until_idle(tail)
+    assert _FakeConsumer.open_count == 1
+    answers.release()
+    await second
+    await _wait_until_idle(tail)
+    tail.close()

@@ -173,3 +173,12 @@ async def test_loading_an_event_may_take_longer_than_the_timeout_of_one_query():
     loaded = await PostgresLedger(pool).load(0, RequiredKeys(events={"evt_1"}))
     assert loaded.events == {"evt_1": None}
     await pool.close()
+
+
+async def test_waiting_calls_take_a_released_connection_instead_of_awaiting_a_login(monkeypatch):
+    hosts = FakeHosts(monkeypatch, promoted_after=0)
+    pool = await Postgres.open(PostgresSettings(("standby:1",)))
+    await asyncio.gather(*(pool.read(lambda _: asyncio.sleep(0.001)) for _ in range(8)))
+    assert hosts.checks == 1, "the second login is still running"
+    await pool.close()
+    assert hosts.dropped == len(hosts.connected)
