@@ -3,10 +3,14 @@
 import sys
 
 from veltrix.adapters.memory import MemoryOrderRows
-from veltrix.adapters.system import SystemClock
+from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.ports.order_rows import Label
-from veltrix.ports.paging import all_events
+from veltrix.ports.paging import all_events, all_registrations
+from veltrix.ports.queries import Filter
 from veltrix.registrations.order_rows.reader import EventOrders, OrderRows
+from veltrix.registrations.order_rows.search_text import decrypt_texts, search_text
+from veltrix.registrations.order_rows.text_writer import write_text_page
+from veltrix.schemas.personal_data import decrypt_registrations
 
 
 async def contents(orders: EventOrders) -> dict:
@@ -41,6 +45,25 @@ async def row_differences(stored: OrderRows, ledger, partitions: int, organizer:
     return differences
 
 
+async def text_differences(store, ledger, vault, organizer: str) -> list[str]:
+    """Add the missing search texts, and compare all stored texts with those of the ledger's orders."""
+    for partition in await store.cursors():
+        while await store.without_text(partition, 1):
+            await write_text_page(store, ledger, vault, SystemEntropy(), partition)
+    differences = []
+    for event in await store.event_terms(organizer):
+        rows = await store.texts([event], 0, sys.maxsize)
+        actual = await decrypt_texts(vault, [row.text for row in rows if row.labels])
+        orders = [order async for order in all_registrations(ledger, Filter(event))]
+        texts = map(search_text, orders, await decrypt_registrations(vault, orders))
+        if actual != (expected := {text.registration: text for text in texts}):
+            differences.append(f"search texts of {event}: stored {actual}, ledger {expected}")
+    return differences
+
+
 async def platform_row_differences(platform, organizer: str = "acme") -> list[str]:
-    orders = platform.service.foundation.orders
-    return await row_differences(orders, platform.ledger, platform.log.identity.partitions, organizer)
+    orders, ledger = platform.service.foundation.orders, platform.ledger
+    return [
+        *await row_differences(orders, ledger, platform.log.identity.partitions, organizer),
+        *await text_differences(platform.order_rows, ledger, platform.vault, organizer),
+    ]

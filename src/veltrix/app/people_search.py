@@ -1,4 +1,4 @@
-"""Runs people searches and event reports in a child process, so that they do not delay registrations.
+"""Runs the filters of people and event reports in a child process, so that they do not delay registrations.
 
 The child starts on the first request and exits with its parent. Messages are pickles after their length.
 """
@@ -8,15 +8,11 @@ from __future__ import annotations
 import asyncio
 import pickle
 import sys
-from collections.abc import Sequence
 from contextlib import AsyncExitStack, suppress
 from typing import Any, Final, cast
 
-from veltrix.adapters.sql.documents import SqlDocuments
-from veltrix.adapters.sqlite import DocumentsFile, SqliteLedger, SqliteVault
-from veltrix.adapters.system import SystemEntropy
+from veltrix.adapters.sqlite import SqliteLedger, SqliteVault
 from veltrix.app.cluster_extra import require_cluster_libraries
-from veltrix.app.data_directory import signer_of
 from veltrix.app.process import child_environment
 from veltrix.config import Config
 from veltrix.domain import limits
@@ -31,7 +27,6 @@ from veltrix.ports.people_search import (
 )
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
-from veltrix.records.notes import NoteStore
 from veltrix.registrations.people_index import PeopleIndex
 
 _LENGTH_BYTES: Final = 8
@@ -47,9 +42,6 @@ class PeopleSearchProcess:
 
     async def find(self, query: PeopleQuery) -> PeopleFound:
         return cast(PeopleFound, await self._call("find", query))
-
-    async def search(self, events: Sequence[str], text: str) -> list[PeopleFound]:
-        return cast(list[PeopleFound], await self._call("search", events, text))
 
     async def totals(self, event: str, wait_s: float = limits.SEARCH_WAIT_S) -> Totals:
         return cast(Totals, await self._call("totals", event, wait_s))
@@ -147,25 +139,21 @@ async def _receive(reader: asyncio.StreamReader) -> Any:
     return pickle.loads(await reader.readexactly(length))  # noqa: S301 - only parent and child have the pipes
 
 
-async def _open_stores(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault, NoteStore]:
-    signer = signer_of(config)
+async def _open_stores(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault]:
     if config.clustered:
         require_cluster_libraries()
-        from veltrix.adapters.postgres import PostgresLedger, PostgresTables, PostgresVault
+        from veltrix.adapters.postgres import PostgresLedger, PostgresVault
         from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 
         name = "veltrix-search"
         postgres = await open_postgres(config, name, REGISTRATION_ROLE, stack)
         vault = PostgresVault(await open_postgres(config, name, REGISTRATION_ROLE, stack, vault=True))
-        notes = NoteStore(SqlDocuments(PostgresTables(postgres)), vault, signer, SystemEntropy())
-        return PostgresLedger(postgres), vault, notes
+        return PostgresLedger(postgres), vault
     ledger = await SqliteLedger.open(config.data.directory / "ledger.db", read_only=True)
     stack.push_async_callback(ledger.close)
     keys = await SqliteVault.open(config.data.directory / "vault.db")
     stack.push_async_callback(keys.close)
-    documents = SqlDocuments(await DocumentsFile.open(config.data.directory / "documents.db"))
-    stack.push_async_callback(documents.close)
-    return ledger, keys, NoteStore(documents, keys, signer, SystemEntropy())
+    return ledger, keys
 
 
 if __name__ == "__main__":

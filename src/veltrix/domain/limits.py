@@ -32,7 +32,6 @@ PHONES_PER_PASS_MAX: Final = 10  # devices notified of a wallet pass's changes
 PASSES_PER_PHONE_MAX: Final = 200
 WALLET_UPDATES_AT_ONCE: Final = 20
 FAULTS_MAX: Final = 50  # validation errors in one response
-ORGANIZERS_ON_START_PAGE: Final = 20
 PAGE_MAX_ROWS: Final = 500
 
 # -- what a process holds ------------------------------------------------------------------------
@@ -511,14 +510,18 @@ KEYS_DESTROYED_AT_ONCE: Final = 5_000
 SELECTED_REGISTRATIONS_MAX: Final = 200  # registrations that a request names
 RETURNED_MAILS_READ: Final = 500
 SEARCH_WAIT_S: Final = 1.0  # how long a search waits for an event to be indexed
+SEARCH_EVENT_S: Final = 5.0  # the time budget for decrypting one event's search texts
+SEARCH_ROWS_AT_ONCE: Final = 5_000  # cached texts that are compared before other tasks run
+SEARCH_NOTES_REREAD_MS: Final = 300_000  # a note whose write is slow may appear with such an old time
 SEARCH_ALL_S: Final = 2.0  # the time budget of a search across events
 SEARCH_ALL_EVENTS: Final = 20  # events in the response to that search
 SEARCH_ALL_ORDERS: Final = 5  # orders per event in that response
-SEARCH_CACHED_ROWS_MAX: Final = 250_000  # decrypted registrations in a process's search index
+SEARCH_CACHED_ROWS_MAX: Final = 250_000  # in a process's cache of search texts, and in its search index
 SEARCH_EVENT_ROWS: Final = 10  # what an event's settings count as
 SEARCH_LOADS_AT_ONCE: Final = 8
 SEARCH_REPLAYED_FACTS_MAX: Final = 10_000  # beyond these and its own rows, an index is loaded again
 SUMMARY_DECRYPTED_MAX: Final = 500  # registrations that a summary waits for, for tags and suspicious orders
+SUMMARY_TAGS_WAIT_S: Final = 0.1  # in a larger event
 SEARCH_TIMEOUT_S: Final = 20.0
 ANSWERS_LISTED_MAX: Final = 500  # different answers to a question in a report, the most frequent ones
 ANSWER_LISTED_MAX_CHARS: Final = 300
@@ -701,7 +704,7 @@ PASSKEY_ANSWER_S: Final = 5 * 60
 SESSIONS_PER_MEMBER_MAX: Final = 50
 MEMBERS_PER_ORGANIZER_MAX: Final = 500
 EVENTS_PER_MEMBER_MAX: Final = 100
-ORGANIZERS_SCANNED_MAX: Final = 100_000  # by background tasks and commands
+ORGANIZERS_SCANNED_MAX: Final = 100_000  # by background tasks, commands and the start page
 ORGANIZERS_OFFERED_MAX: Final = 50  # existing organizers that the first member can choose from
 API_KEYS_PER_ORGANIZER_MAX: Final = 100
 # -- branding, websites and public lists ---------------------------------------------------------
@@ -734,7 +737,7 @@ PREVIEW_DAYS: Final = 365  # how long the link to a draft works at most
 EVENTS_SHOWN: Final = 48  # on a page of the console
 COMPARED_EVENTS_MAX: Final = 50  # events offered for comparison
 EVENTS_READ_AT_ONCE: Final = 50  # before other tasks run
-RECENT_EVENTS: Final = 100  # past events that menus offer, and whose typed codes the door recognizes
+RECENT_EVENTS: Final = 100  # past events on a menu's page, and whose typed codes the door recognizes
 LISTED_PAST_DAYS: Final = 90  # how long the calendar keeps events that are over
 
 # -- personal data -------------------------------------------------------------------------------

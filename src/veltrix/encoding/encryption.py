@@ -27,6 +27,7 @@ NONCE_BYTES: Final = 12
 KEY_BYTES: Final = 32
 _TAG_BYTES: Final = 16
 _HASH_BYTES: Final = 16
+_PERSON_PREFIX: Final = b"p\0"
 _VERSION_BYTE: Final = bytes([PAYLOAD_VERSION])
 
 Answer = str | bool | int | float | list[str]
@@ -193,7 +194,7 @@ class KeyedHashes:
     __slots__ = ("_code", "_code_key", "_draw", "_origin", "_person", "_request", "_single_use")
 
     def __init__(self, key: bytes) -> None:
-        self._person = _prefixed_hmac(key, b"p\0")
+        self._person = _prefixed_hmac(key, _PERSON_PREFIX)
         self._code = _prefixed_hmac(key, b"a\0")
         self._code_key = _prefixed_hmac(key, b"e\0").finalize()
         self._draw = _prefixed_hmac(key, b"d\0")
@@ -243,6 +244,11 @@ class KeyedHashes:
     def request(self, canonical: bytes) -> str:
         """The fingerprint of a request in canonical form."""
         return _hash(self._request, canonical)
+
+
+def person_hash(key: bytes, email: str) -> str:
+    """Like `KeyedHashes(key).person(email)`, and several times as fast for a key that is used once."""
+    return _hash(_prefixed_hmac(key, _PERSON_PREFIX), email.encode())
 
 
 def _prefixed_hmac(key: bytes, prefix: bytes) -> HMAC:

@@ -33,14 +33,14 @@ _NAME_SUFFIXES: Final = frozenset({"jr", "sr", "ii", "iii", "phd", "ph.d", "md",
 _SOUNDS: Final = tuple(
     (re.compile(spelling), sound)
     for spelling, sound in (
-        (r"([aou])e", r"\1"),
+        (r"(?<=[aou])e", ""),
         (r"[ae][iy]", "ai"),
         (r"y", "i"),
         (r"ph", "f"),
         (r"dt|th|d", "t"),
         (r"tz", "z"),
         (r"c", "k"),
-        (r"([a-z])\1+", r"\1"),
+        (r"([a-z])(?=\1)", ""),
     )
 )
 _SCRIPT_VARIANTS: Final = str.maketrans(

@@ -1,7 +1,7 @@
 """The store of order rows: what lists and totals need to know about each registration.
 
 The rows are derived from facts, so the store can be rebuilt. A row points to its registration's last fact,
-and holds no names, addresses or answers.
+and holds names, addresses and answers only in its encrypted search text.
 """
 
 from __future__ import annotations
@@ -12,6 +12,8 @@ from dataclasses import dataclass, field, replace
 from enum import IntFlag, auto
 from operator import attrgetter
 from typing import NamedTuple, Protocol
+
+import msgspec
 
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.ports.journal import Cursor
@@ -94,6 +96,43 @@ class OrderRow(NamedTuple):
     movements: Sequence[Movement] = ()
 
 
+class SearchText(msgspec.Struct, array_like=True, gc=False):
+    """What an order is found by. Each text has one item per line."""
+
+    registration: str
+    arrival: int
+    words: str
+    """Matched by any part: ticket numbers, names, addresses, answers and metadata."""
+    codes: str
+    """Matched by their beginning: the id, and the payment references in the ways that payers write them."""
+    seats: str
+    """Matched by their end: the reserved seats and their rows."""
+
+
+class StoredText(msgspec.Struct, array_like=True):
+    public: SearchText
+    """The text without personal data."""
+    parts: list[tuple[str, bytes]]
+    """Each person's key id and encrypted words. The bytes are empty if the key was missing."""
+
+
+class TextRow(msgspec.Struct):
+    """An order row as a search reads it. `text` is None until it is written."""
+
+    event: str
+    registration: str
+    seq: int
+    labels: int
+    text: StoredText | None
+
+
+class RowsVersion(NamedTuple):
+    """The greatest `seq` of an event's rows, and that of the event's last erasure."""
+
+    last_seq: int = 0
+    erasure_seq: int = 0
+
+
 class EventTerms(NamedTuple):
     """What bank statements and books need to know of every event. Most events have the same terms."""
 
@@ -116,6 +155,8 @@ class EventChanges:
     outdated: Label | None = None
     """The stored rows that get the label `OUTDATED`, unless `rows` replaces them."""
     rows: list[OrderRow] = field(default_factory=list)
+    erasure_seq: int | None = None
+    """The last erasure among these changes."""
 
 
 class OrderRowWrites(Protocol):
@@ -144,7 +185,27 @@ class OrderRowWrites(Protocol):
         ...
 
 
-class OrderRowStore(OrderRowWrites, Protocol):
+class SearchTexts(Protocol):
+    """The rows' search texts. A row has none when it is written or replaced."""
+
+    async def without_text(self, partition: int, limit: int) -> list[int]:
+        """Return the `seq` of some rows that have no text."""
+        ...
+
+    async def add_texts(self, partition: int, cursor: Cursor, texts: Sequence[StoredText]) -> bool:
+        """Store the texts in their rows, if the partition's cursor is still at `cursor`."""
+        ...
+
+    async def versions(self, events: Sequence[str]) -> dict[str, RowsVersion]:
+        """Return the version of each of these events that is stored."""
+        ...
+
+    async def texts(self, events: Sequence[str], after_seq: int, limit: int) -> list[TextRow]:
+        """Return a few events' rows after this `seq`, by event and `seq`, including deleted registrations."""
+        ...
+
+
+class OrderRowStore(OrderRowWrites, SearchTexts, Protocol):
     async def totals(self, event: str) -> dict[str, int]:
         """Return the positive sums of the rows' figures, at a cost independent of the number of rows."""
         ...

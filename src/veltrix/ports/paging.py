@@ -55,10 +55,13 @@ def all_events(queries: Queries, organizer: str) -> AsyncIterator[EventView]:
     return find_events(queries, EventQuery(organizer, order=EventOrder.ID))
 
 
-async def recent_events(queries: Queries, query: EventQuery, now_ms: int) -> list[EventView]:
-    """Return all matching events that are not over, and the last ones that have begun, the latest first."""
+async def recent_events(queries: Queries, query: EventQuery, now_ms: int, skip: int = 0) -> list[EventView]:
+    """Return all matching events that are not over, and the last ones that have begun, the latest first.
+
+    `skip` applies to those that have begun.
+    """
     begun = replace(query, order=EventOrder.LATEST_START, starts_before_ms=now_ms)
-    views = {view.event.id: view for view in await queries.events(begun, "", limits.RECENT_EVENTS)}
+    views = {view.event.id: view for view in await queries.events(begun, "", limits.RECENT_EVENTS, skip)}
     views |= {
         view.event.id: view async for view in find_events(queries, replace(query, ends_after_ms=now_ms))
     }
@@ -85,8 +88,10 @@ def registration_pages(
     return read_pages(partial(queries.registrations, wanted), after_arrival, lambda row: row.arrival, size)
 
 
-def hash_key_pages(queries: Queries, organizer: str) -> AsyncIterator[list[tuple[str, str]]]:
-    return read_pages(partial(queries.hash_keys, organizer), "", lambda row: row[0])
+def hash_key_pages(
+    queries: Queries, organizer: str, order: EventOrder = EventOrder.ID
+) -> AsyncIterator[list[tuple[str, str]]]:
+    return read_pages(partial(queries.hash_keys, EventQuery(organizer, order=order)), "", lambda row: row[0])
 
 
 def all_registrations(queries: Queries, wanted: Filter) -> AsyncIterator[Registration]:

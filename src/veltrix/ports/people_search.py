@@ -90,8 +90,6 @@ class Totals:
     """An event's figures that come from personal data. `complete` is as in `PeopleFound`."""
 
     complete: bool = True
-    tags: dict[str, int] = field(default_factory=dict)
-    """The number of registrations with each tag."""
     metadata: dict[str, int] = field(default_factory=dict)
     """The number of registrations with each metadata key."""
     suspicious: Sequence[SuspiciousGroup] = ()
@@ -196,13 +194,6 @@ class PeopleSearch(Protocol):
         """Search. Sees at least what was committed before the call, once it is complete.
 
         Raises `Unavailable`.
-        """
-        ...
-
-    async def search(self, events: Sequence[str], text: str) -> list[PeopleFound]:
-        """Return the first matches in each of one organizer's events. Raises `Unavailable`.
-
-        The list ends early once `limits.SEARCH_ALL_S` have passed, or before an event that is still loading.
         """
         ...
 

@@ -223,8 +223,8 @@ class Queries(Protocol):
         """
         ...
 
-    async def hash_keys(self, organizer: str, after: str, limit: int) -> list[tuple[str, str]]:
-        """Return (event id, id of its hash key) for the organizer's events after the id `after`, by id."""
+    async def hash_keys(self, query: EventQuery, after: str, limit: int) -> list[tuple[str, str]]:
+        """Like `events`, but return only (event id, id of its hash key), which is much cheaper."""
         ...
 
     async def mentions(self, people: Sequence[tuple[str, str]]) -> set[Mention]:

@@ -1,6 +1,6 @@
 """Organizers' notes and tags about registrations. Attendees never see them.
 
-Every change is a record of its own, so that there is a history and the search index reads only new ones. The
+Every change is a record of its own, so that there is a history and a search reads only new ones. The
 content is encrypted with the key of the registration's personal data, so erasing the person erases it.
 """
 
@@ -79,14 +79,6 @@ class NoteStore:
         """Return the latest version of each registration's note, by registration id, where there is one."""
         changes = await self._decrypt(await self._records.latest(organizer, registrations))
         return {change.registration: change for change in changes}
-
-    async def has_any(self, organizer: str, event: str) -> bool:
-        return bool(await self._records.page(organizer, limit=1, event=event))
-
-    async def last_change_ms(self, organizer: str) -> int:
-        """Return the time of the newest change in any event, or 0."""
-        newest = await self._records.page(organizer, limit=1)
-        return newest[0].document.created_ms if newest else 0
 
     async def changes(self, organizer: str, registration: str) -> list[NoteChange]:
         """Return all changes of a note, the newest first."""

@@ -1,10 +1,9 @@
-"""Selects people from the order rows if no personal data is needed, else from the search index."""
+"""Selects people from the order rows and their search texts, and for other filters from the search index."""
 
 from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Sequence
 from dataclasses import replace
 
 from veltrix.domain import limits
@@ -23,12 +22,12 @@ from veltrix.ports.people_search import (
     Totals,
 )
 from veltrix.ports.queries import Filter
-from veltrix.ports.vault import Vault
-from veltrix.records.notes import NoteStore
+from veltrix.ports.registration import Ports
 from veltrix.registrations.bounced_mail import BouncedMail
 from veltrix.registrations.order_rows.figures import labels_of
 from veltrix.registrations.order_rows.reader import EventOrders, OrderRows
 from veltrix.registrations.suspicious_holds import suspicious_groups
+from veltrix.registrations.text_search import TextSearch
 from veltrix.schemas.personal_data import decrypt_payloads
 
 
@@ -36,29 +35,36 @@ class People:
     """Implements `PeopleSearch`."""
 
     def __init__(
-        self, index: PeopleSearch, orders: OrderRows, bounces: BouncedMail, notes: NoteStore, vault: Vault
+        self, index: PeopleSearch, orders: OrderRows, bounces: BouncedMail, texts: TextSearch, ports: Ports
     ) -> None:
         self.bounces = bounces
+        self.texts = texts
         self._index = index
         self._orders = orders
-        self._notes = notes
-        self._vault = vault
+        self._queries = ports.queries
+        self._vault = ports.vault
         self._may_hold_erased = asyncio.Event()
+        self._tag_counts: dict[str, asyncio.Task[dict[str, int]]] = {}
 
     async def find(self, query: PeopleQuery) -> PeopleFound:
         if labels := _equivalent_labels(query):
             orders = await self._orders.of_event(query.wanted.event)
             ids = await orders.ids(labels, query.offset, sys.maxsize if query.limit is None else query.limit)
             return PeopleFound(tuple(ids), orders.count(labels), complete=True)
+        event, is_complete = query.wanted.event, True
+        if (query.text.strip() or query.tags) and (view := await self._queries.event(event)):
+            found = await self.texts.search(
+                view.event.organizer, [event], query.text, limits.SEARCH_EVENT_S, query.tags
+            )
+            ids, is_complete = found[event]
+            query = replace(query, text="", tags=())
+            if not ids or _equivalent_labels(query) is Label.ORDER:
+                return PeopleFound(tuple(ids[query.offset :][: query.limit]), len(ids), is_complete)
+            query = _among(query, frozenset(ids))
         if query.mail_returned:
-            bounced = await self.bounces.bounced_registrations(query.wanted.event)
-            if query.registrations is not None:
-                bounced &= query.registrations
-            query = replace(query, registrations=bounced, mail_returned=False)
-        return await self._index.find(query)
-
-    async def search(self, events: Sequence[str], text: str) -> list[PeopleFound]:
-        return await self._index.search(events, text)
+            query = _among(query, await self.bounces.bounced_registrations(event))
+        result = await self._index.find(query)
+        return replace(result, complete=result.complete and is_complete)
 
     async def totals(self, event: str, wait_s: float = limits.SEARCH_WAIT_S) -> Totals:
         return await self._index.totals(event, wait_s)
@@ -75,12 +81,17 @@ class People:
     async def close(self) -> None:
         await self._index.close()
 
-    async def tags_and_suspicious(self, event: Event, orders: EventOrders) -> Totals:
-        """Return what a summary needs of personal data, without waiting for a large event to be decrypted."""
-        if not await self._notes.has_any(event.organizer, event.id):
-            return await self.suspicious(event, orders)
-        is_small = orders.count(Label.ORDER) <= limits.SUMMARY_DECRYPTED_MAX
-        return await self.totals(event.id, limits.SEARCH_WAIT_S if is_small else 0)
+    async def tags(self, event: Event, orders: EventOrders) -> dict[str, int] | None:
+        """Count the orders with each tag. Return None while a large event's notes are being decrypted."""
+        if orders.count(Label.ORDER) <= limits.SUMMARY_DECRYPTED_MAX:
+            return await self.texts.tag_counts(event.organizer, event.id)
+        if (task := self._tag_counts.get(event.id)) is None:
+            counting = self.texts.tag_counts(event.organizer, event.id)
+            task = self._tag_counts[event.id] = asyncio.create_task(counting, name="people/tags")
+            task.add_done_callback(lambda _: self._tag_counts.pop(event.id))
+            task.add_done_callback(lambda done: done.cancelled() or done.exception())  # nobody may be waiting
+        await asyncio.wait([task], timeout=limits.SUMMARY_TAGS_WAIT_S)
+        return task.result() if task.done() else None
 
     async def suspicious(self, event: Event, orders: EventOrders) -> Totals:
         """Return the suspicious groups. Only an event with many unpaid orders needs the search index."""
@@ -98,10 +109,13 @@ class People:
 
     def apply_fact(self, numbered: NumberedFact) -> None:
         if numbered.fact.kind is FactKind.PERSON_ERASED:
+            self.texts.forget(numbered.fact.event)
             self._may_hold_erased.set()
 
     def reset_partition(self, _partition: int) -> None:
-        self._may_hold_erased.set()  # the lost facts may include an erasure
+        # The lost facts may include an erasure.
+        self.texts.clear()
+        self._may_hold_erased.set()
 
     async def forget_erased(self) -> None:
         """Remove erased people from this process's search index, even if nobody searches again."""
@@ -112,6 +126,10 @@ class People:
                 await self.refresh()
             except PortError:
                 await self.close()
+
+
+def _among(query: PeopleQuery, ids: frozenset[str]) -> PeopleQuery:
+    return replace(query, registrations=ids if query.registrations is None else ids & query.registrations)
 
 
 def _equivalent_labels(query: PeopleQuery) -> Label | None:

@@ -1,7 +1,7 @@
-"""An in-memory index for substring search in names, addresses, answers and notes.
+"""An in-memory index of an event's registrations, for filters by ticket, answer or metadata.
 
-Personal data is encrypted at rest, so the database cannot search it. Instead, an event's first search
-decrypts all its registrations into `_IndexEntry` objects. Each later search first applies the facts
+Personal data is encrypted at rest, so the database cannot filter by it. Instead, an event's first query
+decrypts all its registrations into `_IndexEntry` objects. Each later query first applies the facts
 (committed changes) since then. Texts are "folded" to ignore case and accents.
 
 The index also keeps running totals for reports: when a registration changes, its old state is subtracted and
@@ -21,16 +21,13 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
-from veltrix.domain.facts import ERASURE, FactKind, NumberedFact
+from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
-from veltrix.domain.money.payment_reference import payment_references
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus
-from veltrix.domain.seats.hall import TABLE_MARK
 from veltrix.domain.slots.timetable import event_slots
-from veltrix.encoding.encryption import Answer, Person, PersonalData
-from veltrix.encoding.file_answers import file_name
+from veltrix.encoding.encryption import PersonalData
 from veltrix.formatting.email_addresses import mailbox_of
-from veltrix.formatting.name_matching import fold_name, search_key, search_words
+from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.order_rows import Label
 from veltrix.ports.paging import read_pages, registration_pages
 from veltrix.ports.people_search import (
@@ -44,7 +41,6 @@ from veltrix.ports.people_search import (
 )
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
-from veltrix.records.notes import NoteStore
 from veltrix.registrations.order_rows.figures import labels_of, order_row, rows_outdated_by
 from veltrix.registrations.report_totals import ReportAnswers, ReportTotals, report_answers_of
 from veltrix.registrations.suspicious_holds import suspicious_groups
@@ -52,19 +48,13 @@ from veltrix.schemas.personal_data import decrypt_registrations
 
 _BATCH_SIZE: Final = 100
 _FACTS_PER_PAGE: Final = 1_000
-_CODE_PREFIX_MIN_CHARS: Final = 4
-"""Ids and payment references match only by a prefix of at least this length, because an arbitrary part of
-them could equal a short name."""
 
 
 @dataclass(slots=True)
 class _IndexEntry:
-    """The searchable data of one registration. `answers` and `metadata` are (key, folded text) pairs."""
+    """The indexed data of one registration. `answers` and `metadata` are (key, folded text) pairs."""
 
     registration: Registration
-    text: str
-    codes: str
-    """The registration's id and payment references, each at the start of a line."""
     answers: tuple[tuple[str, str], ...] = ()
     metadata: tuple[tuple[str, str], ...] = ()
     report_answers: ReportAnswers | None = None
@@ -76,22 +66,11 @@ class _IndexEntry:
 
 
 @dataclass(slots=True)
-class _IndexedNote:
-    """A registration's note and tags as folded text. `tags` maps each folded tag to its original spelling."""
-
-    version: int
-    text: str
-    tags: dict[str, str]
-
-
-@dataclass(slots=True)
 class _EventIndex:
-    """The index of one event, and how far it has applied facts and note changes."""
+    """The index of one event, and how far it has applied facts."""
 
     last_fact_seq: int = 0
     event: Event | None = None
-    notes: dict[str, _IndexedNote] = field(default_factory=dict)
-    last_note_change_ms: int = 0
     entries: dict[str, _IndexEntry] = field(default_factory=dict)
     report: ReportTotals = field(default_factory=ReportTotals)
     load_task: asyncio.Task[None] | None = None
@@ -113,12 +92,12 @@ class PeopleIndex:
     """Implements `PeopleSearch` with an LRU cache of event indexes, which is bounded by rows.
 
     While an event is still loading, results cover the registrations loaded so far and have `complete` false.
+    The caller replaces a query's `text`, `tags` and `mail_returned` with `registrations`.
     """
 
-    def __init__(self, queries: Queries, vault: Vault, notes: NoteStore) -> None:
+    def __init__(self, queries: Queries, vault: Vault) -> None:
         self._queries = queries
         self._vault = vault
-        self._notes = notes
         self._events: OrderedDict[str, _EventIndex] = OrderedDict()
         self._loads = asyncio.Semaphore(limits.SEARCH_LOADS_AT_ONCE)
         self._update_lock = asyncio.Lock()
@@ -126,29 +105,10 @@ class PeopleIndex:
     async def find(self, query: PeopleQuery) -> PeopleFound:
         return _find(await self._updated_index(query.wanted.event), query)
 
-    async def search(self, events: Sequence[str], text: str) -> list[PeopleFound]:
-        now_s = asyncio.get_running_loop().time
-        deadline_s = now_s() + limits.SEARCH_ALL_S
-        await self._catch_up(events)
-        results = []
-        for event in events:
-            index = await self._index_of(event, limits.SEARCH_WAIT_S)
-            if not index.is_loaded:
-                break
-            results.append(_find(index, PeopleQuery(Filter(event), text, limit=limits.SEARCH_ALL_ORDERS)))
-            if now_s() > deadline_s:
-                break
-        return results
-
     async def totals(self, event: str, wait_s: float = limits.SEARCH_WAIT_S) -> Totals:
         index = await self._updated_index(event, wait_s)
-        tag_spellings: dict[str, str] = {}
-        for note in index.notes.values():
-            tag_spellings |= note.tags
-        counts = Counter(tag for note in index.notes.values() for tag in note.tags)
-        tags = {tag_spellings[tag]: count for tag, count in counts.most_common(limits.TAGS_SHOWN_MAX)}
         metadata_counts = Counter(key for entry in index.entries.values() for key, _ in entry.metadata)
-        return Totals(index.is_loaded, tags, dict(metadata_counts.most_common()), index.suspicious())
+        return Totals(index.is_loaded, dict(metadata_counts.most_common()), index.suspicious())
 
     async def counts(self, query: ReportQuery) -> Counts:
         index = await self._updated_index(query.event)
@@ -172,11 +132,9 @@ class PeopleIndex:
         self._events.clear()
 
     async def _updated_index(self, event: str, wait_s: float = limits.SEARCH_WAIT_S) -> _EventIndex:
-        await self._catch_up([event])
-        return await self._index_of(event, wait_s)
-
-    async def _index_of(self, event: str, wait_s: float) -> _EventIndex:
         """Return the event's index, after starting its load if necessary and waiting briefly for it."""
+        async with self._update_lock:
+            await self._catch_up_on_facts([event])
         index = self._events.get(event)
         if index is None:
             index = self._events[event] = _EventIndex()
@@ -198,10 +156,6 @@ class PeopleIndex:
                     async for page in registration_pages(self._queries, Filter(event), _BATCH_SIZE):
                         await self._index_registrations(index, page)
                         self._evict()
-                    # A search of all events continues from this time, even if this event has no notes.
-                    last_change_ms = await self._notes.last_change_ms(view.event.organizer)
-                    await self._read_notes(view.event.organizer, {event: index})
-                    index.last_note_change_ms = last_change_ms
                 await self._apply_facts(partition_of(event), {event: index})
         except Exception:
             self._events.pop(event, None)  # the next request tries again
@@ -222,17 +176,6 @@ class PeopleIndex:
         head = await self._queries.head(partition)
         return 0 if head is None else head.next_seq - 1
 
-    async def _catch_up(self, events: Sequence[str]) -> None:
-        """Apply new note changes and facts to those events that are loaded, reading each change once."""
-        async with self._update_lock:
-            by_organizer = defaultdict[str, dict[str, _EventIndex]](dict)
-            for event in events:
-                if (index := self._events.get(event)) and index.is_loaded and index.event:
-                    by_organizer[index.event.organizer][event] = index
-            for organizer, indexes in by_organizer.items():
-                await self._read_notes(organizer, indexes)
-            await self._catch_up_on_facts(events)
-
     async def _catch_up_on_facts(self, events: Iterable[str]) -> None:
         by_partition = defaultdict[int, dict[str, _EventIndex]](dict)
         for event in events:
@@ -247,23 +190,6 @@ class PeopleIndex:
             if any(index.last_fact_seq < last_seq for index in indexes.values()):
                 await self._apply_facts(partition, indexes)
                 self._evict()
-
-    async def _read_notes(self, organizer: str, indexes: Mapping[str, _EventIndex]) -> None:
-        only_event = next(iter(indexes)) if len(indexes) == 1 else ""
-        last_ms = min(index.last_note_change_ms for index in indexes.values())
-        async for page in self._notes.changes_since(organizer, only_event, last_ms):
-            for change in page:
-                last_ms = max(last_ms, change.at_ms)
-                if (index := indexes.get(change.event)) is None:
-                    continue
-                indexed = index.notes.get(change.registration)
-                if indexed is None or indexed.version < change.number:
-                    note = change.note
-                    text = "\n".join(_spellings((note.text, *note.tags)))
-                    tags = {fold_name(tag): tag for tag in note.tags}
-                    index.notes[change.registration] = _IndexedNote(change.number, text, tags)
-        for index in indexes.values():
-            index.last_note_change_ms = last_ms
 
     async def _apply_facts(self, partition: int, indexes: Mapping[str, _EventIndex]) -> None:
         read = partial(self._queries.facts, partition)
@@ -285,8 +211,6 @@ class PeopleIndex:
             if fact.registration and fact.kind is not FactKind.REGISTRATION_REFUSED:
                 changed[fact.registration.id] = fact.registration
         await self._index_registrations(index, changed.values())
-        if index.event:  # an erasure can only clear the notes that have been read
-            await self._read_notes(index.event.organizer, {index.event.id: index})
         for numbered in facts:
             self._apply_erasure(index, numbered)
 
@@ -299,11 +223,11 @@ class PeopleIndex:
         index.event = event
 
     def _apply_erasure(self, index: _EventIndex, numbered: NumberedFact) -> None:
-        """If the fact is an erasure, clear the searchable data and the note of every registration that names
-        the person. The other people in such a registration become searchable again at its next change."""
-        erased_person, changed = numbered.fact.person, numbered.fact.registration
-        if numbered.fact.reason == ERASURE and changed is not None:
-            self._clear_note(index, changed.id)
+        """If the fact is an erasure, clear the personal data of every registration that names the person.
+
+        The answers of the other people in such a registration return at its next change.
+        """
+        erased_person = numbered.fact.person
         # The erasure itself is a fact that names a person but no registration.
         if erased_person is None or numbered.fact.registration is not None:
             return
@@ -319,14 +243,7 @@ class PeopleIndex:
                     index.report.add(registration, entry.report_answers, times=-1)
                     index.report.add(registration, ())
                     entry.report_answers = ()
-                entry.text, entry.codes, entry.answers, entry.metadata = "", "", (), ()
-                entry.mailbox = ""
-                self._clear_note(index, registration.id)
-
-    @staticmethod
-    def _clear_note(index: _EventIndex, registration_id: str) -> None:
-        if registration_id in index.notes:  # keep the version, so that the erased note is not indexed again
-            index.notes[registration_id] = _IndexedNote(index.notes[registration_id].version, "", {})
+                entry.answers, entry.metadata, entry.mailbox = (), (), ""
 
     async def _index_registrations(self, index: _EventIndex, registrations: Iterable[Registration]) -> None:
         batch = list(registrations)
@@ -349,7 +266,6 @@ class PeopleIndex:
                 )
                 if report_answers is not None:
                     index.report.add(registration, report_answers)
-                text = _search_text(registration, personal_data)
                 answers = tuple(_fold_and_intern(_answers_of(registration, personal_data)))
                 metadata = (
                     ()
@@ -357,12 +273,7 @@ class PeopleIndex:
                     else tuple(_fold_and_intern(personal_data.person.metadata.items()))
                 )
                 entry = index.entries[registration.id] = _IndexEntry(
-                    registration,
-                    text,
-                    _search_codes(registration),
-                    answers,
-                    metadata,
-                    report_answers,
+                    registration, answers, metadata, report_answers
                 )
                 if personal_data.person is not None and registration.has_price():
                     entry.mailbox = mailbox_of(personal_data.person.email)
@@ -389,7 +300,7 @@ class PeopleIndex:
 
 
 def _find(index: _EventIndex, query: PeopleQuery) -> PeopleFound:
-    entries, notes = list(reversed(index.entries.values())), index.notes  # newest first
+    entries = list(reversed(index.entries.values()))  # newest first
     if query.twice:
         entries = _duplicate_entries(entries)
     if query.suspicious:
@@ -403,24 +314,6 @@ def _find(index: _EventIndex, query: PeopleQuery) -> PeopleFound:
         entries = [entry for entry in entries if entry.registration.id in query.registrations]
     if query.slot and index.event:
         entries = _entries_in_slot(entries, index.event, query.slot)
-    if query.tags:
-        tags = set(map(fold_name, query.tags))
-        tagged = {key for key, note in notes.items() if not tags.isdisjoint(note.tags)}
-        entries = [entry for entry in entries if entry.registration.id in tagged]
-    seat_matches = _ids_matching_seat(entries, query.text)
-    for word, phonetic in search_words(query.text):
-        note_matches = {key for key, note in notes.items() if word in note.text or phonetic in note.text}
-        # The newline anchors the word at the start of a code. NUL matches no code.
-        code_prefix = f"\n{word}" if len(word) >= _CODE_PREFIX_MIN_CHARS else "\0"
-        entries = [
-            entry
-            for entry in entries
-            if word in entry.text
-            or phonetic in entry.text
-            or code_prefix in entry.codes
-            or (seat_matches and entry.registration.id in seat_matches)
-            or (note_matches and entry.registration.id in note_matches)
-        ]
     if query.answer is not None:
         question = query.answer[0]
         answer = fold_name(query.answer[1].strip())
@@ -481,58 +374,6 @@ def _duplicate_entries(entries: Iterable[_IndexEntry]) -> list[_IndexEntry]:
     return [entry for entry in active if counts[entry.registration.person] > 1]
 
 
-def _search_text(registration: Registration, data: PersonalData) -> str:
-    """Return the text for substring search, one part per line so that no match spans two parts."""
-    # A search for a ticket code is rewritten to "#42#". The marks keep it from matching ticket 142.
-    numbers = {f"#{ticket.number}#" for ticket in registration.seats}
-    parts = (
-        part
-        for person in (data.person, *data.seats.values())
-        if person is not None
-        for part in _searchable_texts(person)
-        if part
-    )
-    return "\n".join((numbers | _spellings(parts)) - {""})
-
-
-def _ids_matching_seat(entries: Iterable[_IndexEntry], text: str) -> set[str]:
-    """Return the registrations on a seat, such as `E/9` or `Stalls/E/9`, or in a row, such as `E/`."""
-    if "/" not in text:
-        return set()
-    suffix = "/" + text.strip().removeprefix("/").replace(TABLE_MARK, "").casefold()
-    return {
-        entry.registration.id
-        for entry in entries
-        for seat in (
-            key.replace(TABLE_MARK, "").casefold() for key in entry.registration.reserved_seats().values()
-        )
-        if f"/{seat}".endswith(suffix) or f"/{seat.rpartition('/')[0]}/".endswith(suffix)
-    }
-
-
-def _search_codes(registration: Registration) -> str:
-    """Return the registration's id, and its payment references in the ways that payers write them."""
-    codes = [fold_name(registration.id)]
-    for reference in map(str.lower, payment_references(registration)) if registration.seats else ():
-        codes += reference, reference.replace("-", ""), *reference.split("-")
-    return "".join(f"\n{code}" for code in codes)
-
-
-def _spellings(parts: Iterable[str]) -> set[str]:
-    """Return each text in its folded and its phonetic form."""
-    return {spelling for part in parts for spelling in (fold_name(part), search_key(part))}
-
-
-def _searchable_texts(person: Person) -> Iterable[str]:
-    yield from (person.name, person.email)
-    for attendee in person.attendees:
-        if attendee is not None:
-            yield from (attendee.name, attendee.email or "")
-    for answers in (person.answers, *filter(None, person.seat_answers)):
-        yield from map(_answer_text, answers.values())
-    yield from person.metadata.values()
-
-
 def _answers_of(registration: Registration, data: PersonalData) -> Iterator[tuple[str, str]]:
     """Yield the answers for the registration and its active tickets, as text."""
     person = data.person
@@ -549,9 +390,3 @@ def _answers_of(registration: Registration, data: PersonalData) -> Iterator[tupl
         for item in answer if isinstance(answer, list) else [answer]:
             text = str(item).lower() if isinstance(item, bool) else str(item)
             yield question, text
-
-
-def _answer_text(answer: Answer) -> str:
-    if isinstance(answer, bool):
-        return ""
-    return " ".join(answer) if isinstance(answer, list) else file_name(answer) or str(answer)

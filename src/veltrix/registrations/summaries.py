@@ -134,7 +134,8 @@ class SummaryOperations:
     async def summary(self, cached_event: CachedEvent) -> EventSummary:
         event = cached_event.event
         orders = await self._orders.of_event(event.id)
-        counts, totals = orders.totals, await self._people.tags_and_suspicious(event, orders)
+        counts, totals = orders.totals, await self._people.suspicious(event, orders)
+        tags = await self._people.tags(event, orders)
         ticket_types = event.spec.categories
         tickets = [
             TicketTotals(
@@ -175,8 +176,8 @@ class SummaryOperations:
         view = await self._queries.event(event.id)
         counters = Counters({}) if view is None else view.counters
         summary = EventSummary(
-            event.id, totals.complete, counts["registrations"], tickets, payments, hours,
-            totals.tags, len(bounced), await orders.duplicates(),
+            event.id, totals.complete and tags is not None, counts["registrations"], tickets, payments, hours,
+            tags or {}, len(bounced), await orders.duplicates(),
             sum(group.orders for group in groups), sum(group.seats for group in groups),
             groups[: limits.SUSPICIOUS_GROUPS_SHOWN],
             counters.turned_away(self._clock.now_ms()),

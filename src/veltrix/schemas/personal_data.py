@@ -18,14 +18,16 @@ _log = get_logger("registration")
 
 async def decrypt_registrations(vault: Vault, registrations: Sequence[Registration]) -> list[PersonalData]:
     """Return the personal data of registrations, in their order, with one read of the key store."""
-    key_ids = [payload.key_id for registration in registrations for payload in _payloads(registration)]
+    key_ids = [
+        payload.key_id for registration in registrations for payload in personal_payloads(registration)
+    ]
     keys = await vault.keys(key_ids) if key_ids else {}
     return [
         PersonalData(
-            _decrypt(registration.box, registration.event, keys),
+            decrypt_or_log(registration.box, registration.event, keys),
             registration.box.form_version,
             {
-                ticket.number: _decrypt(ticket.box, registration.event, keys)
+                ticket.number: decrypt_or_log(ticket.box, registration.event, keys)
                 for ticket in registration.seats
                 if ticket.box is not None
             },
@@ -41,14 +43,14 @@ async def decrypt_payloads(
     key."""
     key_ids = [payload.key_id for payload in payloads if payload is not None]
     keys = await vault.keys(key_ids) if key_ids else {}
-    return [None if payload is None else _decrypt(payload, event, keys) for payload in payloads]
+    return [None if payload is None else decrypt_or_log(payload, event, keys) for payload in payloads]
 
 
-def _payloads(registration: Registration) -> list[EncryptedPayload]:
+def personal_payloads(registration: Registration) -> list[EncryptedPayload]:
     return [registration.box, *(ticket.box for ticket in registration.seats if ticket.box is not None)]
 
 
-def _decrypt(payload: EncryptedPayload, event: str, keys: dict[str, bytes]) -> Person | None:
+def decrypt_or_log(payload: EncryptedPayload, event: str, keys: dict[str, bytes]) -> Person | None:
     try:
         return decrypt_payload(payload, event, keys.get(payload.key_id))
     except DecryptionError as error:

@@ -20,6 +20,7 @@ from veltrix.jobs.reactions import Backlogs
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
+from veltrix.registrations.order_rows.text_writer import write_search_texts
 from veltrix.server.api_docs import ApiDocs
 from veltrix.server.api_rules import apply_api_rules
 from veltrix.server.asgi import App
@@ -119,6 +120,7 @@ class RegistrationService:
             "jobs": self.jobs.run(),
             "journal": base.journal.run(self.jobs.create_throttle),
             "erased-people": base.people.forget_erased(),
+            "search-texts": write_search_texts(base.ports, base.orders.writer, self.jobs.create_throttle),
             "order-rows": base.orders.writer.run(self.jobs.create_throttle),
             **{f"reaction-{each.name}": each.run(self.jobs.create_throttle) for each in self.reactions},
             "backlogs": self._backlogs.work.run(),

@@ -1,14 +1,12 @@
 """The API's two operations across all of an organizer's events: the to-do list, and the search for people.
 
-Each event has its own search index, which may have to be loaded first. A search therefore goes through the
-events from the latest to the earliest, stops after a few seconds, and returns a cursor from which the client
-continues.
+A search may have to decrypt many orders. It therefore goes through the events from the latest to the
+earliest, stops after a few seconds, and returns a cursor from which the client continues.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from itertools import zip_longest
 from typing import Final
 
 import msgspec
@@ -25,10 +23,11 @@ from veltrix.invitations.answers import answer_of
 from veltrix.invitations.lists import matches_words
 from veltrix.invitations.schemas import InvitationAnswer
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.paging import all_events
-from veltrix.ports.people_search import PeopleSearch
+from veltrix.ports.event_query import EventOrder
+from veltrix.ports.paging import hash_key_pages, rows_of
 from veltrix.ports.registration import Ports
 from veltrix.records.invitations import InvitationStore
+from veltrix.registrations.people import People
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.tasks.task_list import TaskList
 from veltrix.tasks.wording import event_label, public_task
@@ -92,7 +91,7 @@ class TaskOperations:
     ports: Ports
     settings: LiveSettings
     tasks: TaskList
-    people: PeopleSearch
+    people: People
     invitations: InvitationStore
 
     @Operation(
@@ -151,33 +150,36 @@ class TaskOperations:
         cursor = parse_cursor(query, "search", key.organizer, str)
         if not search_words(text):
             return result
-        events_by_sort_key = {
-            f"{view.event.spec.starts_local} {view.event.id}": view.event
-            async for view in all_events(self.ports.queries, key.organizer)
-            if key.can_access_event(view.event.id)
-        }
-        # An earlier request has searched the events before the cursor.
-        sort_keys = sorted(
-            (each for each in events_by_sort_key if not cursor or each <= cursor), reverse=True
-        )
-        found = await self.people.search([events_by_sort_key[each].id for each in sort_keys], text)
+        events = await self._remaining_events(key, cursor or "")
+        found = await self.people.texts.search(key.organizer, events, text, limits.SEARCH_ALL_S)
         inviting_events = await self.invitations.inviting_events(key.organizer)
         deadline_s = monotonic_s() + limits.SEARCH_ALL_S
-        for sort_key, matches in zip_longest(sort_keys, found):
-            event = events_by_sort_key[sort_key]
+        for event_id in events:
+            ids, is_complete = found.get(event_id, ([], False))
+            is_of_interest = ids or not is_complete or event_id in inviting_events
+            if not is_of_interest or not (view := await self.ports.queries.event(event_id)):
+                continue
+            event = view.event
             is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= limits.SEARCH_ALL_EVENTS
-            # Leave this event to the next request if it was not searched, or a limit is reached.
-            # The limits do not apply to the cursor's own event, so that the search always advances.
-            if matches is None or (is_limit_reached and sort_key != cursor):
-                result.next_cursor = encode_cursor("search", key.organizer, sort_key)
+            # The limits do not apply to the first event, so that the search always advances.
+            if not is_complete or (is_limit_reached and event_id != events[0]):
+                position = f"{event.spec.starts_local} {event_id}"  # as processes of 1.0.0 expect it
+                result.next_cursor = encode_cursor("search", key.organizer, position)
                 break
-            invited = await self._matching_invitations(event, text) if event.id in inviting_events else []
-            if (orders := await self._orders(matches.registrations)) or invited:
+            invited = await self._matching_invitations(event, text) if event_id in inviting_events else []
+            if (orders := await self._orders(ids[: limits.SEARCH_ALL_ORDERS])) or invited:
                 label = event_label(event, self._formatter(request))
-                result.events.append(FoundInEvent(event.id, label, matches.total, orders, invited))
+                result.events.append(FoundInEvent(event_id, label, len(ids), orders, invited))
         return result
 
-    async def _orders(self, ids: tuple[str, ...]) -> list[FoundOrder]:
+    async def _remaining_events(self, key: ApiKey, cursor: str) -> list[str]:
+        """Return the ids of the events from the cursor on, or of all if the cursor's event was deleted."""
+        pages = hash_key_pages(self.ports.queries, key.organizer, EventOrder.LATEST_START)
+        events = [event async for event, _ in rows_of(pages) if key.can_access_event(event)]
+        first = cursor.rpartition(" ")[2]
+        return events[events.index(first) :] if first in events else events
+
+    async def _orders(self, ids: list[str]) -> list[FoundOrder]:
         """Load the orders with their contacts' names, omitting those whose personal data was erased."""
         registrations = [
             order for order_id in ids if (order := await self.ports.queries.registration(order_id))

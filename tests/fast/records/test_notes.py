@@ -6,7 +6,6 @@ from unittest.mock import patch
 from tests.support.platform import order_body, running_platform
 from tests.support.registrations.erasure import erase
 from veltrix.ports.documents import Selection
-from veltrix.registrations.people_index import PeopleIndex
 
 
 async def change_note(platform, registration, **body):
@@ -46,14 +45,14 @@ async def test_notes_and_tags_are_found_and_exported():
         assert await search_names(platform, event, tag="speaker") == []
         totals = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()
         assert totals["tags"] == {"press": 2, "VIP": 1}
-        new_index = PeopleIndex(platform.ledger, platform.vault, platform.service.foundation.stores.notes)
-        assert (await new_index.totals(event)).tags == totals["tags"]
+        platform.service.foundation.people.texts.clear()
+        assert (await platform.organizer.get(f"/v1/events/{event}/summary")).json()["tags"] == totals["tags"]
         rows = (await platform.organizer.get(f"/v1/events/{event}/export?format=csv")).text.splitlines()
         assert ",note,tags," in rows[0]
         assert ',Arrives late,"VIP, press",' in rows[1]
 
 
-async def test_the_index_of_events_without_notes_reads_only_recent_notes():
+async def test_a_repeated_search_of_events_without_notes_reads_only_recent_notes():
     async with running_platform() as platform:
         past, first, second = [await platform.open_event() for _ in range(3)]
         old, new = [(await platform.register(event)).json()["registration"]["id"] for event in (past, first)]
@@ -61,15 +60,15 @@ async def test_the_index_of_events_without_notes_reads_only_recent_notes():
             await change_note(platform, old, text=str(number))
             await asyncio.sleep(6)
         notes = platform.service.foundation.stores.notes
-        index = PeopleIndex(platform.ledger, platform.vault, notes)
-        await index.search([first, second], "ada")
+        people = platform.service.foundation.people
+        await people.texts.search("acme", [first, second], "ada", wait_s=1)
         await change_note(platform, new, tags=["VIP"])
         with patch.object(notes._records, "page", wraps=notes._records.page) as read_page:
-            await index.refresh()
+            await people.refresh()
             read_page.assert_not_called()
-            await index.search([first, second], "ada")
+            await people.texts.search("acme", [first, second], "ada", wait_s=1)
         assert read_page.call_count == 1
-        assert (await index.totals(first)).tags == {"VIP": 1}
+        assert await people.texts.tag_counts("acme", first) == {"VIP": 1}
 
 
 async def test_only_organizers_see_notes():

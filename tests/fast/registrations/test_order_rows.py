@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from tests.support.order_rows import platform_row_differences, row_differences
+from tests.support.order_rows import platform_row_differences, row_differences, text_differences
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
 from veltrix.adapters.memory import MemoryOrderRows
@@ -42,7 +42,7 @@ async def erase(platform, event, email):
 async def overview(platform, event):
     return [
         await read(platform, f"/v1/events/{event}/{page}")
-        for page in ("summary", "payments", "registrations?q=")
+        for page in ("summary", "payments", "registrations?q=", "registrations?q=ada")
     ]
 
 
@@ -97,7 +97,7 @@ async def test_a_refused_registration_is_not_counted():
 async def test_rows_equal_rebuilt_rows_after_an_erasure():
     async with running_platform() as platform:
         event, *_ = await sale(platform)
-        await overview(platform, event)
+        assert await platform_row_differences(platform) == []
         await erase(platform, event, "bo@example.org")
         assert await platform_row_differences(platform) == []
 
@@ -108,13 +108,16 @@ async def test_processes_that_share_rows_see_the_facts_of_a_process_without_rows
         store = MemoryOrderRows()
         processes = [process_without_feed(platform, store) for _ in range(2)]
         await processes[0].writer.catch_up()
+        assert await text_differences(store, platform.ledger, platform.vault, "acme") == []
         await pay(platform, bo)
+        await erase(platform, event, "ada@example.org")
         seen = await asyncio.gather(*(process.of_event(event) for process in processes))
         assert [orders.count(Label.PAID) for orders in seen] == [2, 2]
         assert (
             await row_differences(processes[1], platform.ledger, platform.log.identity.partitions, "acme")
             == []
         )
+        assert await text_differences(store, platform.ledger, platform.vault, "acme") == []
 
 
 async def test_rows_that_are_newer_than_a_restored_ledger_are_rebuilt():
@@ -124,9 +127,11 @@ async def test_rows_that_are_newer_than_a_restored_ledger_are_rebuilt():
         await pay(platform, bo)
         await sale(platform)
         assert await platform_row_differences(platform) == []
-        restored = process_without_feed(platform, deepcopy(platform.order_rows), backup)
+        store = deepcopy(platform.order_rows)
+        restored = process_without_feed(platform, store, backup)
         assert await (await restored.of_event(event)).ids(Label.DUE) == [bo["id"]]
         assert await row_differences(restored, backup, platform.log.identity.partitions, "acme") == []
+        assert await text_differences(store, backup, platform.vault, "acme") == []
 
 
 async def test_another_process_replaces_the_rows_that_a_cancellation_has_outdated(monkeypatch):

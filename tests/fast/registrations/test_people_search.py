@@ -1,6 +1,4 @@
 """API tests for searching and filtering an event's registrations.
-
-Personal data is stored encrypted, so searches use `PeopleIndex`, an in-memory index.
 The API calls tickets `seats` and ticket types `categories`.
 """
 
@@ -202,7 +200,7 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
         assert (await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
         path = f"/v1/events/{event}/registrations"
         stored_event = (await platform.service.foundation.event_cache.find(event)).event
-        index = PeopleIndex(platform.ledger, platform.vault, platform.service.foundation.stores.notes)
+        people = platform.service.foundation.people
         for query, names in (
             ({"addon": "dinner"}, ["Ada", "Cy"]),
             ({"addon": "dinner", "category": "std", "answer": "days:sat"}, ["Ada"]),
@@ -217,7 +215,7 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
         ):
             body = (await platform.organizer.get(path, params=query)).json()
             assert sorted(item["contact"]["name"] for item in body["items"]) == names, query
-            selected_ids = await select_registration_ids(index, platform.signer, stored_event, query)
+            selected_ids = await select_registration_ids(people, platform.signer, stored_event, query)
             ids = [item["id"] for item in created if item["id"] in selected_ids]
             assert list(selected_ids) == ids and len(ids) == len(names), query
 
@@ -312,45 +310,43 @@ async def test_concurrent_searches_in_more_events_than_are_cached_all_succeed(mo
     monkeypatch.setattr(limits, "SEARCH_CACHED_ROWS_MAX", 1)
     async with running_platform() as platform:
         events = [await platform.open_event() for _ in range(3)]
-        index = PeopleIndex(platform.ledger, platform.vault, platform.service.foundation.stores.notes)
+        index = PeopleIndex(platform.ledger, platform.vault)
         guest_lists = await asyncio.gather(*map(index.guest_list, events))
         assert [guests.complete for guests in guest_lists] == [True] * 3
 
 
-async def test_the_cache_is_bounded_by_rows(monkeypatch):
+async def test_the_index_is_bounded_by_rows(monkeypatch):
     monkeypatch.setattr(limits, "SEARCH_CACHED_ROWS_MAX", 2 * (limits.SEARCH_EVENT_ROWS + 1))
     async with running_platform() as platform:
         events = [await platform.open_event() for _ in range(3)]
         for event in events:
             await platform.register(event)
-            assert await search_names(platform, event, "ada") == ["Ada"]
+            assert await search_names(platform, event, "", category="std") == ["Ada"]
         assert list(platform.service.foundation.people._index._events) == events[1:]
 
 
-async def test_an_erasure_clears_the_cache_without_another_search():
+async def test_an_erasure_clears_the_caches_without_another_search():
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.register(event)
-        await search_names(platform, event, "ada")
-        cache = platform.service.foundation.people._index._events
-        assert "ada@example.org" in repr(cache)
+        await platform.register(event, order_body("Ada", metadata={"login": "ada@example.org"}))
+        await search_names(platform, event, "ada", category="std")
+        people = platform.service.foundation.people
+        caches = people._index._events, people.texts._events
+        assert all("ada@example.org" in repr(cache) for cache in caches)
         await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
         await asyncio.sleep(1)
-        assert "ada@example.org" not in repr(cache)
+        assert "ada@example.org" not in repr(caches)
 
 
-@pytest.mark.parametrize(("replayed_max", "loads"), [(100, 0), (-100, 2)])
-async def test_a_repeated_search_of_all_events_sees_changes_and_loads_only_outdated_events(
+@pytest.mark.parametrize(("replayed_max", "loads"), [(100, 0), (-100, 1)])
+async def test_a_repeated_filter_sees_changes_and_loads_only_an_outdated_event(
     monkeypatch, replayed_max, loads
 ):
     monkeypatch.setattr(limits, "SEARCH_REPLAYED_FACTS_MAX", replayed_max)
     async with running_platform() as platform:
-        events = [await platform.open_event() for _ in range(2)]
-        ada = (await platform.register(events[0])).json()["registration"]["id"]
-        assert (await platform.organizer.get("/v1/search?q=grace")).json()["events"] == []
-        await platform.organizer.patch(f"/v1/registrations/{ada}/note", json={"text": "Comes with Grace"})
-        await platform.register(events[1], order_body("Grace"))
+        event = await platform.open_event()
+        assert await search_names(platform, event, "", category="std") == []
+        await platform.register(event)
         platform.ledger.registrations = AsyncMock(wraps=platform.ledger.registrations)
-        matches = (await platform.organizer.get("/v1/search?q=grace")).json()["events"]
-        assert {match["event"] for match in matches} == set(events)
+        assert await search_names(platform, event, "", category="std") == ["Ada"]
         assert platform.ledger.registrations.call_count == loads

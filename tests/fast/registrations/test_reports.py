@@ -100,9 +100,7 @@ async def test_sales_are_counted_by_ticket_and_day():
         (day,) = body["days"]
         assert (day["places"], day["returned"], day["amount_minor"]) == (3, 1, 35700)
         query = ReportQuery(event, "Europe/Berlin")
-        rebuilt_counts = await PeopleIndex(
-            platform.ledger, platform.vault, platform.service.foundation.stores.notes
-        ).counts(query)
+        rebuilt_counts = await PeopleIndex(platform.ledger, platform.vault).counts(query)
         assert {key: sales.returned for key, sales in rebuilt_counts.sales.items()} == {"std": 1, "dinner": 1}
         assert rebuilt_counts.sales["std"].amount_minor == 35700
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from operator import attrgetter
 
 from veltrix.domain.identifiers import partition_of
@@ -15,6 +16,9 @@ from veltrix.ports.order_rows import (
     Label,
     Movement,
     OrderRow,
+    RowsVersion,
+    StoredText,
+    TextRow,
     count_duplicates,
     merged_movements,
 )
@@ -26,6 +30,8 @@ class MemoryOrderRows:
         self._events: dict[str, EventChanges] = {}
         self._rows = defaultdict[str, dict[str, OrderRow]](dict)
         self._totals = defaultdict[str, Counter[str]](Counter)
+        self._texts: dict[str, StoredText] = {}
+        self._without_text = defaultdict[int, dict[str, int]](dict)
         self._outdated: list[str] = []
         """The events that may have outdated rows."""
         self._closed = False
@@ -42,7 +48,8 @@ class MemoryOrderRows:
             return False
         self._cursors[partition] = after
         for change in changes:
-            self._events[change.event] = change
+            erasure_seq = change.erasure_seq or self._events.get(change.event, change).erasure_seq
+            self._events[change.event] = replace(change, erasure_seq=erasure_seq)
             rows, totals = self._rows[change.event], self._totals[change.event]
             for row in self._labelled(change.event, change.outdated) if change.outdated else ():
                 rows[row.registration] = row._replace(labels=row.labels | Label.OUTDATED)
@@ -51,6 +58,8 @@ class MemoryOrderRows:
                     totals.subtract(old.figures)
                 totals.update(row.figures)
                 rows[row.registration] = row
+                self._texts.pop(row.registration, None)
+                self._without_text[partition][row.registration] = row.seq
             if change.outdated:
                 self._outdated.append(change.event)
         return True
@@ -59,6 +68,7 @@ class MemoryOrderRows:
         if self._cursors.get(partition) != before:
             return False
         del self._cursors[partition]
+        self._without_text[partition].clear()
         for event in [event for event in self._events if partition_of(event) == partition]:
             del self._events[event], self._rows[event], self._totals[event]
         return True
@@ -69,6 +79,34 @@ class MemoryOrderRows:
     async def outdated_events(self) -> dict[str, str]:
         self._outdated = [event for event in self._outdated if self._labelled(event, Label.OUTDATED)]
         return {event: self._events[event].organizer for event in self._outdated}
+
+    async def without_text(self, partition: int, limit: int) -> list[int]:
+        return list(self._without_text[partition].values())[:limit]
+
+    async def add_texts(self, partition: int, cursor: Cursor, texts: Sequence[StoredText]) -> bool:
+        if is_current := self._cursors.get(partition) == cursor:
+            for text in texts:
+                self._texts[text.public.registration] = text
+                self._without_text[partition].pop(text.public.registration, None)
+        return is_current
+
+    async def versions(self, events: Sequence[str]) -> dict[str, RowsVersion]:
+        return {
+            event: RowsVersion(
+                max((row.seq for row in self._rows[event].values()), default=0), stored.erasure_seq or 0
+            )
+            for event in events
+            if (stored := self._events.get(event))
+        }
+
+    async def texts(self, events: Sequence[str], after_seq: int, limit: int) -> list[TextRow]:
+        rows = [
+            TextRow(event, order, row.seq, row.labels, self._texts.get(order))
+            for event in events
+            for order, row in self._rows[event].items()
+            if row.seq > after_seq
+        ]
+        return sorted(rows, key=attrgetter("event", "seq"))[:limit]
 
     async def totals(self, event: str) -> dict[str, int]:
         return dict(+self._totals[event])

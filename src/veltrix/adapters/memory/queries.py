@@ -197,13 +197,8 @@ class MemoryQueries:
         undecided = range(max(first, stored.head.next_offset if stored else 0), end)
         return [*ranges, undecided] if undecided else ranges
 
-    async def hash_keys(self, organizer: str, after: str, limit: int) -> list[tuple[str, str]]:
-        self._check_open()
-        return sorted(
-            (event.id, event.hash_key)
-            for event in (row.event for row in self._tables.events.values())
-            if event.organizer == organizer and event.id > after and event.status is not EventStatus.DELETED
-        )[:limit]
+    async def hash_keys(self, query: EventQuery, after: str, limit: int) -> list[tuple[str, str]]:
+        return [(view.event.id, view.event.hash_key) for view in await self.events(query, after, limit)]
 
     async def mentions(self, people: Sequence[tuple[str, str]]) -> set[Mention]:
         self._check_open()

@@ -92,10 +92,6 @@ WITH RECURSIVE names (name) AS (
 )
 SELECT name FROM names WHERE name IS NOT NULL ORDER BY name COLLATE "C" LIMIT $1
 """
-_HASH_KEYS: Final = """
-SELECT id, hash_key FROM ledger.events WHERE organizer = $1 AND id > $2 AND status <> 'deleted'
-ORDER BY id LIMIT $3
-"""
 _MENTIONS: Final = """
 WITH people AS (SELECT * FROM unnest($1::text[], $2::text[]) AS pairs (event, person))
 SELECT event, subject, true FROM ledger.decisions WHERE person = ANY($2) AND (event, person) IN (TABLE people)
@@ -327,8 +323,10 @@ class PostgresQueries:
         rows = await self._rows(_LOG_RANGES, partition, events, first, end)
         return [range(start, stop) for start, stop in rows if start < stop]
 
-    async def hash_keys(self, organizer: str, after: str, limit: int) -> list[tuple[str, str]]:
-        return [(event, key_id) for event, key_id in await self._rows(_HASH_KEYS, organizer, after, limit)]
+    async def hash_keys(self, query: EventQuery, after: str, limit: int) -> list[tuple[str, str]]:
+        selection = EventSelection(query, "ledger.events", "json_array_elements_text")
+        statement = selection.page("SELECT id, hash_key FROM ledger.events e", after, limit, 0)
+        return [(event, key_id) for event, key_id in await self._rows(statement, *selection.values)]
 
     async def mentions(self, people: Sequence[tuple[str, str]]) -> set[Mention]:
         rows = await self._rows(_MENTIONS, [event for event, _ in people], [person for _, person in people])

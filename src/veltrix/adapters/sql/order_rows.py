@@ -4,18 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from msgspec import json
 
 from veltrix.adapters.sql.derived import DerivedStore, chunks, insert_rows
 from veltrix.adapters.sql.tables import Run, placeholders
 from veltrix.ports.journal import Cursor
-from veltrix.ports.order_rows import EventChanges, EventTerms, Label, Movement, sum_figures
+from veltrix.ports.order_rows import (
+    EventChanges,
+    EventTerms,
+    Label,
+    Movement,
+    RowsVersion,
+    StoredText,
+    TextRow,
+    sum_figures,
+)
 
 _PUT_EVENTS: Final = """
-INSERT INTO registration.order_events (event, organizer, partition, seq, terms) VALUES {}
-ON CONFLICT (event) DO UPDATE SET seq = excluded.seq, terms = excluded.terms
+INSERT INTO registration.order_events AS stored (event, organizer, partition, seq, terms, erasure_seq)
+VALUES {}
+ON CONFLICT (event) DO UPDATE SET seq = excluded.seq, terms = excluded.terms,
+    erasure_seq = coalesce(excluded.erasure_seq, stored.erasure_seq)
 """
 _OUTDATE: Final = """
 UPDATE registration.order_rows SET labels = labels | 1 WHERE event = $1 AND (labels & $2) <> 0
@@ -66,6 +77,24 @@ _EVENT_TERMS: Final = """
 SELECT terms, string_agg(event, ' ') FROM registration.order_events
 WHERE organizer = $1 AND terms IS NOT NULL GROUP BY terms
 """
+_WITHOUT_TEXT: Final = """
+SELECT seq FROM registration.order_rows AS orders WHERE search_text IS NULL
+    AND (SELECT partition FROM registration.order_events WHERE event = orders.event) = $1
+ORDER BY seq LIMIT $2
+"""
+_ADD_TEXTS: Final = """
+UPDATE registration.order_rows SET search_text = column2 FROM (VALUES {}) AS texts
+WHERE registration = column1
+"""
+_VERSIONS: Final = """
+SELECT event, (SELECT max(seq) FROM registration.order_rows WHERE event = listed.event), erasure_seq
+FROM registration.order_events AS listed WHERE event IN {}
+"""
+_TEXTS: Final = """
+SELECT event, registration, seq, labels, search_text FROM registration.order_rows
+WHERE seq > $1 AND event IN {} ORDER BY event, seq LIMIT $2
+"""
+_decode_text = json.Decoder(StoredText).decode
 
 
 class SqlOrderRows(DerivedStore):
@@ -86,6 +115,7 @@ class SqlOrderRows(DerivedStore):
                 partition,
                 change.seq,
                 change.terms and json.encode(change.terms),
+                change.erasure_seq,
             )
             for change in changes
         ]
@@ -103,14 +133,36 @@ class SqlOrderRows(DerivedStore):
         return await self._tables.transaction(write)
 
     async def event_seqs(self, events: Collection[str]) -> list[int]:
-        return [
-            seq
-            for chunk in chunks(list(events))
-            for (seq,) in await self._tables.read(_EVENT_SEQS.format(placeholders(len(chunk))), *chunk)
-        ]
+        return [seq for (seq,) in await self._of_events(_EVENT_SEQS, events)]
 
     async def outdated_events(self) -> dict[str, str]:
         return dict(await self._tables.read(_OUTDATED_EVENTS))
+
+    async def without_text(self, partition: int, limit: int) -> list[int]:
+        return [seq for (seq,) in await self._tables.read(_WITHOUT_TEXT, partition, limit)]
+
+    async def add_texts(self, partition: int, cursor: Cursor, texts: Sequence[StoredText]) -> bool:
+        rows = [(text.public.registration, json.encode(text).decode()) for text in texts]
+
+        async def write(run: Run) -> bool:
+            if is_current := await self._move_cursor(run, partition, cursor, cursor):
+                await insert_rows(run, _ADD_TEXTS, rows)
+            return is_current
+
+        return await self._tables.transaction(write)
+
+    async def versions(self, events: Sequence[str]) -> dict[str, RowsVersion]:
+        return {
+            event: RowsVersion(last_seq or 0, erasure_seq or 0)
+            for event, last_seq, erasure_seq in await self._of_events(_VERSIONS, events)
+        }
+
+    async def texts(self, events: Sequence[str], after_seq: int, limit: int) -> list[TextRow]:
+        query = _TEXTS.format(placeholders(len(events), after=2))
+        return [
+            TextRow(event, order, seq, labels, text and _decode_text(text))
+            for event, order, seq, labels, text in await self._tables.read(query, after_seq, limit, *events)
+        ]
 
     async def totals(self, event: str) -> dict[str, int]:
         return dict(await self._tables.read(_TOTALS, event))
@@ -139,6 +191,13 @@ class SqlOrderRows(DerivedStore):
         for content, events in await self._tables.read(_EVENT_TERMS, organizer):
             terms |= dict.fromkeys(events.split(), json.decode(content, type=EventTerms))
         return dict(sorted(terms.items()))
+
+    async def _of_events(self, query: str, events: Collection[str]) -> list[Any]:
+        return [
+            row
+            for chunk in chunks(list(events))
+            for row in await self._tables.read(query.format(placeholders(len(chunk))), *chunk)
+        ]
 
 
 async def _replace_rows(run: Run, change: EventChanges) -> None:

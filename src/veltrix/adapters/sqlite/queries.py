@@ -132,9 +132,6 @@ WITH RECURSIVE names (name) AS (
 )
 SELECT name FROM names WHERE name IS NOT NULL ORDER BY name LIMIT ?
 """
-_HASH_KEYS: Final = """
-SELECT id, hash_key FROM events WHERE organizer = ? AND id > ? AND status <> 'deleted' ORDER BY id LIMIT ?
-"""
 _MENTIONS: Final = f"""
 WITH people AS (SELECT value ->> 0 AS event, value ->> 1 AS person FROM json_each(?1))
 SELECT event, subject, true FROM decisions
@@ -369,8 +366,10 @@ class SqliteQueries:
         rows = self._snapshots.rows(_LOG_RANGES, (partition, json.dumps(events), first, end))
         return [range(start, stop) for start, stop in rows if start < stop]
 
-    async def hash_keys(self, organizer: str, after: str, limit: int) -> list[tuple[str, str]]:
-        return self._snapshots.rows(_HASH_KEYS, (organizer, after, limit))
+    async def hash_keys(self, query: EventQuery, after: str, limit: int) -> list[tuple[str, str]]:
+        selection = EventSelection(query, "events", "json_each")
+        statement = selection.page("SELECT id, hash_key FROM events e", after, limit, 0)
+        return self._snapshots.rows(statement.replace("$", "?"), selection.values)
 
     async def mentions(self, people: Sequence[tuple[str, str]]) -> set[Mention]:
         with self._snapshots.read() as connection:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import urlencode
 
-from veltrix.console.common.member_events import menu_events
+from veltrix.console.common.member_events import menu_events, older_events_link
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page
 from veltrix.organizers.audit_log import AuditPage
 from veltrix.ports.access import Scope
@@ -44,6 +44,7 @@ class AuditPages:
             changes=page.items,
             fields=filters,
             events={event.id: event for event in events},
+            older_events=await older_events_link(visitor),
             usual_zone=events[0].time_zone if events else "UTC",
             more=urlencode(filters | {"cursor": page.next_cursor}) if page.next_cursor else "",
         )

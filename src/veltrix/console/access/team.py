@@ -13,7 +13,7 @@ from typing import Any, Final
 from veltrix.console.access.member_operations import MemberOut, MemberPage, SignInLink
 from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import text_of
-from veltrix.console.common.member_events import menu_events
+from veltrix.console.common.member_events import menu_events, older_events_link
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.door.access import DoorLinkList
@@ -149,6 +149,7 @@ async def _access_form(
     visitor: Visitor, template: str, fields: Fields, problem: Problem | None = None, **values: Any
 ) -> HttpResponse:
     """A dialog with the fields for a member's role and events."""
+    values["older_events"] = await older_events_link(visitor, NO_SERIES)
     choices = await _event_choices(visitor, _events_in(fields))
     faults = _faults(visitor, problem)
     return visitor.page(

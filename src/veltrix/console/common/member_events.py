@@ -7,11 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
+from urllib.parse import urlencode
 
 from veltrix.console.common.api import key_of
 from veltrix.console.common.pages import Visitor
+from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.events.visible_events import visible_events
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.ports.event_query import UNFINISHED, EventOrder, EventQuery
 from veltrix.ports.paging import find_events, recent_events
 from veltrix.ports.queries import EventView
@@ -41,12 +44,32 @@ async def current_events(visitor: Visitor, *statuses: str, series: str = "") -> 
 
 
 async def menu_events(visitor: Visitor, named: Collection[str] = (), series: str = "") -> list[EventOut]:
-    """Return the coming and recent events, the latest first, followed by the other events in `named`."""
+    """Return the coming and recent events, the latest first, followed by the other events in `named`.
+
+    The page must also show `older_events_link`.
+    """
     query = await member_query(visitor, series)
-    views = await recent_events(visitor.console.queries, query, visitor.fmt.now_ms)
+    views = await recent_events(visitor.console.queries, query, visitor.fmt.now_ms, _skipped(visitor))
     others = {event for event in named if is_id(EVENT, event) and (query.ids is None or event in query.ids)}
     others -= {view.event.id for view in views}
     views += await visitor.console.queries.events(
         replace(query, ids=others, order=EventOrder.ID), "", len(others)
     )
     return [listed_event(view) for view in views]
+
+
+async def older_events_link(visitor: Visitor, series: str = "") -> str:
+    """Return the URL of this page with the next older events in its menu, or "" if there are none."""
+    scope, skip = visitor.request.scope, _skipped(visitor) + limits.RECENT_EVENTS
+    begun = replace(
+        await member_query(visitor, series),
+        order=EventOrder.LATEST_START,
+        starts_before_ms=visitor.fmt.now_ms,
+    )
+    if scope["method"] == "POST" or not await visitor.console.queries.events(begun, "", 1, skip):
+        return ""
+    return f"{scope['path']}?{urlencode(visitor.query | {'older': str(skip)})}"
+
+
+def _skipped(visitor: Visitor) -> int:
+    return whole_number(visitor.query.get("older", "")) or 0

@@ -48,7 +48,7 @@ from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.updates import running_update
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS
-from veltrix.texts import CONSOLE_LANGUAGES, is_model_translated, language_names, texts
+from veltrix.texts import CONSOLE_LANGUAGES, DEFAULT, is_model_translated, language_names, texts
 from veltrix.web.authorization import Audience
 from veltrix.web.form_errors import form_error
 from veltrix.web.headers import parse_accept_language
@@ -359,6 +359,14 @@ class ConsolePages:
         # Every class with page handlers exposes the renderer as `console`, including this one.
         self.console = self
         self._files = PageFiles("veltrix.console", "/console/assets")
+        self._preload_first_page()
+
+    def _preload_first_page(self) -> None:
+        """Load what would otherwise hold up all requests for half a second when the first member arrives."""
+        for template in ("kit", "document", "layout", "parts", "events"):
+            self.environment.get_template(f"{template}.html")
+        texts(DEFAULT, "console")
+        language_names()
 
     @property
     def environment(self) -> Environment:

@@ -10,6 +10,7 @@ from typing import Final
 from urllib.parse import quote
 
 from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
+from veltrix.console.common.member_events import older_events_link
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.money.questions import Question
 from veltrix.console.money.views import event_options, paid_events, person_page
@@ -122,6 +123,7 @@ async def _assign_dialog(visitor: Visitor, payment: UnaccountedOut, problem: Pro
         back=UNACCOUNTED_PAGE,
         question=_question(visitor, payment),
         events=event_options(visitor, events),
+        older_events=await older_events_link(visitor),
         fields={"event": event, "find": search_text},
         matches=matches,
     )

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
+from veltrix.console.common.member_events import older_events_link
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.money.questions import transfer_question
 from veltrix.console.money.views import (
@@ -109,6 +110,7 @@ async def _assign_dialog(
         question=transfer_question(visitor, question),
         currency=question.currency,
         events=[] if event else event_options(visitor, events),
+        older_events="" if event else await older_events_link(visitor),
         fields=params | {"event": search_event_id},
         fault_texts=fault_texts(visitor, problem),
         candidates=await _candidates(visitor, search_event_id, question, params),

@@ -298,8 +298,8 @@ class SimLedger:
     async def log_ranges(self, partition: int, events: Sequence[str], first: int, end: int) -> list[range]:
         return await self._read(lambda ledger: ledger.log_ranges(partition, events, first, end))
 
-    async def hash_keys(self, organizer: str, after: str, limit: int) -> list[tuple[str, str]]:
-        return await self._read(lambda ledger: ledger.hash_keys(organizer, after, limit))
+    async def hash_keys(self, query: EventQuery, after: str, limit: int) -> list[tuple[str, str]]:
+        return await self._read(lambda ledger: ledger.hash_keys(query, after, limit))
 
     async def mentions(self, people: Sequence[tuple[str, str]]) -> set[Mention]:
         return await self._read(lambda ledger: ledger.mentions(people))

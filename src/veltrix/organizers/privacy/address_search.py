@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.orders.registration import Registration
-from veltrix.encoding.encryption import KeyedHashes
+from veltrix.encoding.encryption import person_hash
 from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
@@ -36,9 +36,8 @@ class AddressSearch:
         people = list[tuple[str, str]]()
         for event, key_id in hash_keys:
             if key_id in keys:  # nobody can be found in an event whose key is destroyed
-                hashes = KeyedHashes(keys[key_id])
-                self.hashes[event] = hashes.person(self.email)
-                people += [(event, hashes.person(form)) for form in forms]
+                self.hashes[event] = person_hash(keys[key_id], self.email)
+                people += [(event, person_hash(keys[key_id], form)) for form in forms]
         mentions = await self.queries.mentions(people)
         self.matches |= {mention.event: [] for mention in mentions if mention.is_certain}
         subjects = {(event, subject) for event, subject, _ in mentions if is_id(REGISTRATION, subject)}

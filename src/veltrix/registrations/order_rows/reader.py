@@ -10,7 +10,7 @@ import asyncio
 import sys
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 
 from veltrix.commands.registration_scan import scan_registrations
@@ -31,7 +31,7 @@ from veltrix.ports.order_rows import (
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.registrations.order_rows.figures import label_figures, order_row
-from veltrix.registrations.order_rows.writer import OrderRowWriter, read_facts
+from veltrix.registrations.order_rows.writer import OrderRowWriter, read_orders
 
 _NEEDS_ATTENTION: Final = Label.REFUND_OWED | Label.REFUND_ELSEWHERE | Label.CANCELLED_DAY | Label.MONEY_KEPT
 """The orders that cause tasks even after their event is over."""
@@ -120,6 +120,17 @@ class OrderRows:
         self._queries = queries
 
     async def of_event(self, event: str) -> EventOrders:
+        return await self.catch_up_or_scan(event) or await self._stored(event)
+
+    async def try_catch_up(self, partitions: Sequence[int] = ()) -> bool:
+        """Bring the rows up to date. Return False if they are far behind, or cannot be written."""
+        try:
+            return await self.writer.catch_up_if_near(limits.ORDER_ROWS_BACKLOG_FACTS, partitions)
+        except PortError:
+            return False
+
+    async def catch_up_or_scan(self, event: str) -> EventOrders | None:
+        """Bring the event's rows up to date, or else return its orders from the ledger."""
         partitions = [partition_of(event)]
         try:
             if not await self.writer.catch_up_if_near(limits.ORDER_ROWS_BACKLOG_FACTS, partitions):
@@ -130,7 +141,7 @@ class OrderRows:
                 await self.writer.refresh(event)
         except PortError:  # lists and totals are also needed while the disk is full
             return await self._scan(event, sys.maxsize)
-        return await self._stored(event)
+        return None
 
     async def of_organizer(
         self, organizer: str, labels: Label
@@ -155,10 +166,7 @@ class OrderRows:
 
         This does not wait for rows that are far behind.
         """
-        try:
-            is_complete = await self.writer.catch_up_if_near(limits.ORDER_ROWS_BACKLOG_FACTS)
-        except PortError:
-            is_complete = False
+        is_complete = await self.try_catch_up()
         # Read the outdated events first, so that none is missed whose rows are replaced meanwhile.
         outdated = [
             event for event, owner in (await self._store.outdated_events()).items() if owner == organizer
@@ -192,7 +200,6 @@ async def _stored_pages(
 ) -> AsyncIterator[list[Registration]]:
     seqs = list((await store.select(event, labels, 0, sys.maxsize)).values())[::-1]
     for start in range(0, len(seqs), limits.ORDER_ROWS_PAGE):
-        facts = await read_facts(queries, partition_of(event), seqs[start : start + limits.ORDER_ROWS_PAGE])
-        orders = [order for numbered in facts if (order := numbered.fact.registration)]
+        orders = await read_orders(queries, partition_of(event), seqs[start : start + limits.ORDER_ROWS_PAGE])
         yield sorted(orders, key=lambda order: order.arrival)
         await asyncio.sleep(0)

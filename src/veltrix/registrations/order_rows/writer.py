@@ -7,6 +7,7 @@ a page at a time.
 
 from __future__ import annotations
 
+import asyncio
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 
@@ -34,6 +35,13 @@ class OrderRowWriter(FactReader[int]):
         super().__init__(queries, clock, partitions, _seq_if_relevant, delay_s, failure_log)
         self._rows = store
         self._takeover_s = 0.0  # a page that waits for the rows writes them itself
+        self.written_partitions = set(range(partitions))
+        """The partitions in which this process may have left rows without a search text."""
+        self.has_written = asyncio.Event()
+
+    def note_written(self, partition: int) -> None:
+        self.written_partitions.add(partition)
+        self.has_written.set()
 
     async def refresh(self, event: str, throttle: Throttle = yield_to_event_loop) -> None:
         """Replace the event's outdated rows."""
@@ -45,7 +53,7 @@ class OrderRowWriter(FactReader[int]):
                 if not outdated:
                     return
                 facts = await read_facts(self._queries, partition, outdated.values())
-                await self._rows.write(partition, cursor, cursor, await self._changes(partition, facts))
+                await self._write(partition, cursor, cursor, facts)
             await throttle()
 
     async def _process_due_partitions(self, throttle: Throttle) -> None:
@@ -58,8 +66,14 @@ class OrderRowWriter(FactReader[int]):
         return await self._rows.cursors()
 
     async def _store(self, cursor: Cursor, facts: Sequence[NumberedFact], last: NumberedFact) -> bool:
-        changes = await self._changes(last.partition, facts)
-        return await self._rows.write(last.partition, cursor, cursor_at(last), changes)
+        return await self._write(last.partition, cursor, cursor_at(last), facts)
+
+    async def _write(
+        self, partition: int, before: Cursor, after: Cursor, facts: Sequence[NumberedFact]
+    ) -> bool:
+        is_written = await self._rows.write(partition, before, after, await self._changes(partition, facts))
+        self.note_written(partition)
+        return is_written
 
     async def _reset(self, partition: int, cursor: Cursor) -> None:
         await self._rows.reset(partition, cursor)
@@ -74,7 +88,10 @@ class OrderRowWriter(FactReader[int]):
             if numbered.fact.event_after
         }
         orders = defaultdict[str, dict[str, tuple[Registration, int]]](dict)
+        erasures = {}
         for numbered in facts:
+            if numbered.fact.kind is FactKind.PERSON_ERASED:
+                erasures[numbered.fact.event] = numbered.seq
             if registration := numbered.fact.registration:
                 orders[registration.event][registration.id] = registration, numbered.seq
         changes = []
@@ -84,7 +101,11 @@ class OrderRowWriter(FactReader[int]):
             terms = None if numbered.fact.kind is FactKind.EVENT_DELETED else _terms_of(event)
             outdated = rows_outdated_by(before, event) if before and numbered.seq not in event_seqs else None
             rows = [order_row(event, registration, seq) for registration, seq in orders[event_id].values()]
-            changes.append(EventChanges(event_id, event.organizer, numbered.seq, terms, outdated, rows))
+            changes.append(
+                EventChanges(
+                    event_id, event.organizer, numbered.seq, terms, outdated, rows, erasures.get(event_id)
+                )
+            )
         return changes
 
 
@@ -102,6 +123,11 @@ async def read_facts(queries: Queries, partition: int, seqs: Collection[int]) ->
     if len(facts) < len(seqs):
         raise Unavailable(f"the ledger does not show all facts of partition {partition} yet")
     return facts
+
+
+async def read_orders(queries: Queries, partition: int, seqs: Collection[int]) -> list[Registration]:
+    facts = await read_facts(queries, partition, seqs)
+    return [order for numbered in facts if (order := numbered.fact.registration)]
 
 
 def _terms_of(event: Event) -> EventTerms:

@@ -89,6 +89,7 @@ from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.registrations.people import People
 from veltrix.registrations.people_index import PeopleIndex
 from veltrix.registrations.rows import RegistrationRows
+from veltrix.registrations.text_search import TextSearch
 from veltrix.series.passes.visits import VisitStore
 from veltrix.series.records import SeriesStore
 from veltrix.web.event_streams import StreamHub
@@ -266,9 +267,10 @@ class Foundation:
         self.registration_rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
 
     def _build_people(self, index: PeopleSearch | None) -> People:
-        queries, vault, notes = self.ports.queries, self.ports.vault, self.stores.notes
+        queries, vault = self.ports.queries, self.ports.vault
+        texts = TextSearch(self.ports, self.orders, self.stores.notes)
         bounces = BouncedMail(self.notification, queries)
-        return People(index or PeopleIndex(queries, vault, notes), self.orders, bounces, notes, vault)
+        return People(index or PeopleIndex(queries, vault), self.orders, bounces, texts, self.ports)
 
     def _build_mail_checks(self) -> tuple[MailStates, DeliverabilityChecker]:
         states = MailStates(self.ports.clock, self.settings, self.stores.mail_accounts, self.notification)

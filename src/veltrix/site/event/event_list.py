@@ -9,6 +9,7 @@ have been drafts until then; calendar apps remove what is no longer in the feed.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from functools import partial
@@ -118,7 +119,7 @@ class PublicEventListPages:
             if record.value.open and record.value.slug:
                 await self.series.store.slugs.find(organizer, record.value.slug)
         await self._websites.find(organizer)
-        await self._organizers.latest(limits.ORGANIZERS_ON_START_PAGE)
+        await self._organizers.latest(limits.ORGANIZERS_SCANNED_MAX)
 
     async def sites(self, organizer: str) -> Sequence[str]:
         """The websites that may embed the organizer's forms."""
@@ -205,7 +206,7 @@ class PublicEventListPages:
         settings = self._settings.current
         if settings.start_page:
             return HttpResponse(302, headers=[(b"location", settings.start_page.encode())], private=False)
-        candidates = await self._organizers.latest(limits.ORGANIZERS_ON_START_PAGE)
+        candidates = await self._organizers.latest(limits.ORGANIZERS_SCANNED_MAX)
         render = partial(self._render_start, request, candidates)
         return await self._pages.cache.respond(
             request, render, fresh_s=limits.EVENT_LIST_FRESH_S, sources=candidates
@@ -221,6 +222,7 @@ class PublicEventListPages:
             ):
                 name = (await self._brandings.find(organizer, "")).name
                 organizers.append((organizer, name or organizer))
+            await asyncio.sleep(0)  # an adapter may never suspend
         return RenderedPage(self._pages.page(request, "start.html", version=version, organizers=organizers))
 
     @html_page("GET", "/e/{organizer}/calendar.ics", "eventCalendar", Audience.EVERYBODY)

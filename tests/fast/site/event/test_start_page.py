@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.platform import fast_settings, running_platform
+from tests.support.platform import EVENT, fast_settings, running_platform
 
 
 async def test_start_page_links_to_the_console_and_organizers_with_public_events():
@@ -13,6 +13,16 @@ async def test_start_page_links_to_the_console_and_organizers_with_public_events
         assert 'href="/e/acme?lang=en"' in page
         assert 'href="/console"' in page
         assert (await platform.public.get("/e/acme")).status_code == 200, event
+
+
+async def test_start_page_lists_an_organizer_who_comes_after_many_others():
+    async with running_platform() as platform:
+        for number in range(25):
+            organizer = platform.client(await platform.new_key("write", organizer=f"aa-{number}"))
+            (await organizer.post("/v1/events", json=EVENT)).raise_for_status()
+        await platform.open_event()
+        page = (await platform.public.get("/")).text
+        assert "/e/acme" in page and "/e/aa-" not in page
 
 
 @pytest.mark.parametrize("chosen", ["/e/acme", "https://www.example.org/events"])

@@ -8,7 +8,16 @@ import pytest
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor
-from veltrix.ports.order_rows import EventChanges, EventTerms, Label, Movement, OrderRow
+from veltrix.ports.order_rows import (
+    EventChanges,
+    EventTerms,
+    Label,
+    Movement,
+    OrderRow,
+    SearchText,
+    StoredText,
+    TextRow,
+)
 
 GALA, TALK, FAIR = (f"evt_{number:012x}{partition:04x}{0:016x}" for number, partition in enumerate((0, 0, 1)))
 TERMS = EventTerms("EUR", "DE89370400440532013000", "Europe/Berlin", takes_payments=True, is_current=True)
@@ -109,6 +118,31 @@ async def test_a_reset_empties_only_its_partition(rows):
     )
     assert await rows.movements(GALA, 9) == ([], 0)
     assert (await rows.cursors(), await rows.totals(FAIR)) == ({1: FIRST}, {"due": 7})
+
+
+async def test_a_row_has_a_text_from_its_addition_until_the_row_is_replaced(rows):
+    text = StoredText(SearchText("reg_a", BO.arrival, "#1#", "\nreg_a", "/ä/9\n"), [("key_1", b"\0\xff")])
+    assert not await rows.add_texts(0, SECOND, [text])
+    assert sorted(await rows.without_text(0, 9)) == [3, 4, 5]
+    assert await rows.add_texts(0, FIRST, [text])
+    assert (sorted(await rows.without_text(0, 9)), len(await rows.without_text(0, 1))) == ([3, 5], 1)
+    assert await rows.texts([GALA], 3, 1) == [TextRow(GALA, "reg_a", 4, BO.labels, text)]
+    await rows.write(0, FIRST, SECOND, gala(BO._replace(seq=10, labels=Label(0))))
+    assert await rows.texts([GALA], 5, 9) == [TextRow(GALA, "reg_a", 10, 0, None)]
+    await rows.reset(0, SECOND)
+    assert (await rows.without_text(0, 9), await rows.without_text(1, 9)) == ([], [4])
+
+
+async def test_texts_are_ordered_by_event_and_fact(rows):
+    texts = await rows.texts([FAIR, TALK, GALA], 3, 9)
+    assert [row.registration for row in texts] == ["reg_a", "reg_b", "reg_x"]
+
+
+async def test_an_events_version_has_its_last_row_and_its_last_erasure(rows):
+    assert await rows.versions([GALA, TALK, "evt_unknown"]) == {GALA: (5, 0), TALK: (0, 0)}
+    await rows.write(0, FIRST, SECOND, [EventChanges(GALA, "acme", 1, TERMS, erasure_seq=10)])
+    await rows.write(0, SECOND, SECOND, gala(BO._replace(seq=11)))
+    assert await rows.versions([GALA]) == {GALA: (11, 10)}
 
 
 async def test_closed_order_rows_raise_unavailable(rows):

@@ -323,9 +323,9 @@ async def test_hash_keys_are_paged_and_omit_deleted_events(ledger: AdapterUnderT
     )
     first, deleted, last = sorted((row.event.id, row.event.hash_key) for row in created.events)
     await owner.decide(owner.envelope(DeleteEvent(), deleted[0]))
-    assert await ledger.adapter.hash_keys(ORGANIZER, "", 1) == [first]
-    assert await ledger.adapter.hash_keys(ORGANIZER, first[0], 5) == [last]
-    assert await ledger.adapter.hash_keys("other", "", 5) == []
+    assert await ledger.adapter.hash_keys(EventQuery(ORGANIZER, order=EventOrder.ID), "", 1) == [first]
+    assert await ledger.adapter.hash_keys(EventQuery(ORGANIZER, order=EventOrder.ID), first[0], 5) == [last]
+    assert await ledger.adapter.hash_keys(EventQuery("other"), "", 5) == []
 
 
 async def test_mentions_are_contacts_guests_and_orders_without_hashes(

@@ -64,7 +64,8 @@ CREATE TABLE order_events (
     organizer TEXT NOT NULL,
     partition INTEGER NOT NULL,
     seq INTEGER NOT NULL,
-    terms BLOB
+    terms BLOB,
+    erasure_seq INTEGER
 ) STRICT;
 CREATE INDEX order_events_by_terms ON order_events (organizer, terms, event);
 
@@ -76,10 +77,13 @@ CREATE TABLE order_rows (
     arrival INTEGER NOT NULL,
     labels INTEGER NOT NULL,
     person TEXT NOT NULL,
-    figures BLOB NOT NULL
+    figures BLOB NOT NULL,
+    search_text TEXT
 ) STRICT;
 CREATE INDEX order_rows_by_arrival ON order_rows (event, arrival, labels);
 CREATE INDEX order_rows_by_person ON order_rows (event, person) WHERE person <> '';
+CREATE INDEX order_rows_by_seq ON order_rows (event, seq);
+CREATE INDEX order_rows_without_text ON order_rows (seq) WHERE search_text IS NULL;
 CREATE INDEX order_rows_outdated ON order_rows (event, labels) WHERE (labels & 1) = 1;
 
 -- The payments and sent refunds of each registration. The parts of one payment share their `key`.

@@ -14,7 +14,8 @@ CREATE TABLE IF NOT EXISTS registration.order_events (
     organizer text COLLATE "C" NOT NULL,
     partition integer NOT NULL,
     seq bigint NOT NULL,
-    terms bytea
+    terms bytea,
+    erasure_seq bigint
 );
 CREATE INDEX IF NOT EXISTS order_events_by_terms ON registration.order_events (organizer, terms, event);
 
@@ -26,10 +27,13 @@ CREATE TABLE IF NOT EXISTS registration.order_rows (
     arrival bigint NOT NULL,
     labels bigint NOT NULL,
     person text COLLATE "C" NOT NULL,
-    figures bytea NOT NULL
+    figures bytea NOT NULL,
+    search_text text
 );
 CREATE INDEX IF NOT EXISTS order_rows_by_arrival ON registration.order_rows (event, arrival, labels);
 CREATE INDEX IF NOT EXISTS order_rows_by_person ON registration.order_rows (event, person) WHERE person <> '';
+CREATE INDEX IF NOT EXISTS order_rows_by_seq ON registration.order_rows (event, seq);
+CREATE INDEX IF NOT EXISTS order_rows_without_text ON registration.order_rows (seq) WHERE search_text IS NULL;
 CREATE INDEX IF NOT EXISTS order_rows_outdated ON registration.order_rows (event, labels) WHERE (labels & 1) = 1;
 
 -- The payments and sent refunds of each registration. The parts of one payment share their `key`.
