@@ -22,7 +22,18 @@ async def create_filled_event(
     organizer: HttpClient, slug: str, people: int, changes: Mapping[str, object] = {}
 ) -> str:
     """Create an open event with `people` registrations and return its id. Tickets are free by default."""
-    body = {
+    body = {**event_body(slug), **changes}
+    event: str = (await request_json(organizer, "POST", "/v1/events", body))["id"]
+    await request_json(organizer, "POST", f"/v1/events/{event}/open")
+    for start in range(0, people, _IMPORT_BATCH):
+        lines = import_lines(range(start, min(people, start + _IMPORT_BATCH)))
+        response = await organizer.request("POST", f"/v1/events/{event}/imports", lines, _NDJSON_HEADERS)
+        assert response.status < 300, response.body
+    return event
+
+
+def event_body(slug: str) -> dict[str, object]:
+    return {
         "slug": slug,
         "title": slug.title(),
         "time_zone": "UTC",
@@ -30,15 +41,11 @@ async def create_filled_event(
         "ends_at": "2031-05-01T18:00",
         "pools": [{"key": "all", "capacity": 1_000_000}],
         "categories": [{"key": "std", "pools": ["all"]}],
-        **changes,
     }
-    event: str = (await request_json(organizer, "POST", "/v1/events", body))["id"]
-    await request_json(organizer, "POST", f"/v1/events/{event}/open")
-    for start in range(0, people, _IMPORT_BATCH):
-        lines = "\n".join(map(_row, range(start, min(people, start + _IMPORT_BATCH)))).encode()
-        response = await organizer.request("POST", f"/v1/events/{event}/imports", lines, _NDJSON_HEADERS)
-        assert response.status < 300, response.body
-    return event
+
+
+def import_lines(people: range) -> bytes:
+    return "\n".join(map(_row, people)).encode()
 
 
 def _row(number: int) -> str:

@@ -129,3 +129,12 @@ def test_unknown_benchmark_is_refused_with_the_valid_names():
     )
     assert result.returncode == 2
     assert "throughput" in result.stderr
+
+
+@pytest.mark.slow
+def test_small_age_benchmark_reports_pages_searches_and_the_audit():
+    command = [sys.executable, "-m", "benchmarks.age", "sqlite", "--events=2", "--people=50"]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+    for expected in ("first page with 20 events", "search among 50 orders", "during an audit"):
+        assert expected in result.stderr

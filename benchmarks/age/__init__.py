@@ -1,0 +1,1 @@
+"""The benchmark of an installation with a past."""
