@@ -11,8 +11,7 @@ April. Long loops await `give_way` to let other work run.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
-from functools import partial
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -23,11 +22,11 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules.bridge.accounts import account_of, order_of_invoice
+from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.formatting.formats import local_day
 from veltrix.invoices.accounting_payments import CashDetails, CashEntry, CashLine, FactPosition, cash_lines
-from veltrix.invoices.content import read_texts
-from veltrix.invoices.monthly_report import MonthlyReport, ReportDocument
+from veltrix.invoices.accounting_sources import SourceLoader
+from veltrix.invoices.monthly_report import MonthlyReport
 from veltrix.invoices.provider_balance import ProviderBalance
 from veltrix.invoices.reconciler import InvoiceReconciler
 from veltrix.jobs.runner import Throttle
@@ -36,9 +35,6 @@ from veltrix.journal.journal import Journal
 from veltrix.payments.online.books.statements import ProviderStatements
 from veltrix.payments.online.unaccounted import BookEntry, Unaccounted, UnaccountedStore
 from veltrix.payments.operations import is_imported_reference
-from veltrix.ports.journal import JournalRow, MonthFilter
-from veltrix.ports.order_rows import Label
-from veltrix.ports.paging import load_events, read_pages
 from veltrix.ports.registration import Ports
 from veltrix.records.refund_accounts import RefundAccountStore
 from veltrix.registrations.order_rows.reader import OrderRows
@@ -90,6 +86,7 @@ class BooksReader:
         self._ports = ports
         self._journal = journal
         self._orders = orders
+        self._sources = SourceLoader(ports, orders)
         self._accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
         self._unaccounted = UnaccountedStore(ports.documents, ports.queries, signer, ports.entropy)
         self._closings = ClosingStore(ports.documents, signer, ports.entropy)
@@ -118,19 +115,20 @@ class BooksReader:
             cutoff_ms = self._ports.clock.now_ms()
             await self._reconciler.correct_now(organizer)
         journal_position = await self._journal.catch_up()
-        invoiced = await self._orders.of_organizer(organizer, Label.INVOICED)
-        with_money = [event for event, _ in await self._journal.totals(MonthFilter(organizer))]
-        events = await load_events(self._ports.queries, [*invoiced, *with_money])
+        sources = await self._sources.load(organizer, month, closed_months, journal_position, give_way)
+        events = sources.events
         titles = {event.id: event.spec.title for event in events.values()}
         report = MonthlyReport(
             month,
             closed_months,
             journal_position if closing is None else closing.position,
             titles if closing is None else titles | closing.titles,  # later renames do not show
-            *await self._load_documents(events, invoiced, give_way),
+            sources.documents,
         )
-        async for rows in self._rows_by_fact(organizer, give_way):
+        for count, rows in enumerate(sources.rows_by_fact):
             report.add_fact(rows)
+            if count % limits.JOURNAL_PAGE_ROWS == 0:
+                await give_way()
         month_cash_lines = cash_lines(await self._with_details(report.cash_entries, events, give_way))
         provider_balance = ProviderBalance(
             month,
@@ -186,45 +184,6 @@ class BooksReader:
             if (day := local_day(entry.at_ms, zone).isoformat()).startswith(month)
         ]
         return sorted(lines, key=lambda line: (line.entry.at_ms, line.item.provider_id))
-
-    async def _load_documents(
-        self,
-        events: Mapping[str, Event],
-        pages: Mapping[str, AsyncIterator[list[Registration]]],
-        give_way: Throttle,
-    ) -> tuple[list[ReportDocument], dict[str, str]]:
-        """Return all invoices and credit notes of the events, and the result of `_invoiced_orders`."""
-        documents: list[ReportDocument] = []
-        invoice_by_transferred_order: dict[str, tuple[str, int]] = {}
-        for event in (event for event in events.values() if event.id in pages):
-            async for invoiced in pages[event.id]:
-                all_texts = await read_texts(self._ports.vault, invoiced)
-                for registration, own_texts in zip(invoiced, all_texts, strict=True):
-                    for invoice, texts in zip(registration.invoices or (), own_texts, strict=True):
-                        order = order_of_invoice(registration, invoice)
-                        # Older releases split an invoice when a ticket was transferred. The recipient's part
-                        # is not a document of its own.
-                        if invoice.received:
-                            invoice_by_transferred_order[order] = event.id, invoice.number
-                        else:
-                            documents.append(ReportDocument(event, registration.id, order, invoice, texts))
-                await give_way()
-        return documents, _invoiced_orders(invoice_by_transferred_order, documents)
-
-    async def _rows_by_fact(self, organizer: str, give_way: Throttle) -> AsyncIterator[list[JournalRow]]:
-        """Yield the organizer's journal rows, grouped by the fact (state change) that caused them."""
-        rows: list[JournalRow] = []
-        async for page in read_pages(
-            partial(self._journal.rows, organizer, ""), None, lambda row: row.position
-        ):
-            for row in page:
-                if rows and (row.partition, row.seq) != (rows[0].partition, rows[0].seq):
-                    yield rows
-                    rows = []
-                rows.append(row)
-            await give_way()
-        if rows:
-            yield rows
 
     async def _with_details(
         self, entries: Sequence[CashEntry], events: Mapping[str, Event], give_way: Throttle
@@ -282,25 +241,6 @@ def _references(event: Event, registration: Registration) -> dict[str, str]:
     account = account_of(event.spec, registration)
     references = {payment.id: payment.reference for payment in account.payments}
     return references | {refund.id: refund.reference for refund in account.refunds}
-
-
-def _invoiced_orders(
-    received: Mapping[str, tuple[str, int]], documents: Iterable[ReportDocument]
-) -> dict[str, str]:
-    """Map each order that was created by a ticket transfer to the order that originally bought the tickets.
-
-    `received` maps such an order to the event id and number of the invoice that lists its tickets. Chains of
-    several transfers are followed to their start.
-    """
-    order_by_invoice = {
-        (document.event.id, document.invoice.number): document.order for document in documents
-    }
-    first_orders: dict[str, str] = {}
-    # Earlier invoices come first, so in a chain from A to B to C, B is resolved to A before C is read.
-    for order, invoice_key in sorted(received.items(), key=lambda item: item[1]):
-        previous = order_by_invoice.get(invoice_key, order)
-        first_orders[order] = first_orders.get(previous, previous)
-    return first_orders
 
 
 def _is_over(month: str, zones: Iterable[str], now_ms: int) -> bool:

@@ -47,6 +47,10 @@ class ReportDocument(NamedTuple):
     invoice: Invoice
     texts: InvoiceTexts | None
 
+    @property
+    def key(self) -> tuple[str, int]:
+        return self.event.id, self.invoice.number
+
     def signed(self, amount_minor: int) -> int:
         """Return the amount, negated if this document is a credit note."""
         return -amount_minor if self.invoice.cancels else amount_minor
@@ -111,10 +115,10 @@ class _InvoicedOrder:
 
 
 class MonthlyReport:
-    """The report of one month, built from all of an organizer's documents and the journal up to `position`.
+    """The report of one month, built from its orders' documents and their journal rows up to `position`.
 
     Up to version 10 of the business rules, a transferred ticket got its own order but stayed on the previous
-    holder's invoice. `invoiced_order_ids` maps each such order to the order of that invoice.
+    holder's invoice. The recipient's part of that invoice is `received`, and is no document of its own.
     """
 
     def __init__(
@@ -123,8 +127,7 @@ class MonthlyReport:
         closed: ClosedMonths,
         position: Mapping[int, int],
         titles: Mapping[str, Text],
-        documents: Iterable[ReportDocument],
-        invoiced_order_ids: Mapping[str, str],
+        documents: Sequence[ReportDocument],
     ) -> None:
         self.month = month
         self.documents: list[ReportDocument] = []
@@ -148,7 +151,7 @@ class MonthlyReport:
         self._closed_months = closed
         self._journal_position = position
         self._titles = titles
-        self._invoiced_order_ids = invoiced_order_ids
+        self._invoiced_order_ids = _invoiced_orders(documents)
         self._orders: dict[str, _InvoicedOrder] = {}
         self._sales = SalesAccumulator()
         self._origins: dict[tuple[str, str], FactPosition] = {}
@@ -157,7 +160,7 @@ class MonthlyReport:
         """The month's totals by currency and name, such as ("EUR", "refunds")."""
         self._uninvoiced_sales = Counter[tuple[str, int]]()
         """The gross sales without an invoice, by currency and VAT rate in basis points."""
-        for document in sorted(documents, key=lambda document: (document.event.id, document.invoice.number)):
+        for document in sorted(documents, key=lambda document: document.key):
             self._add_document(document)
         for order in self._orders.values():
             order.documents.sort(key=lambda document: document.invoice.date)
@@ -165,7 +168,7 @@ class MonthlyReport:
     def _add_document(self, document: ReportDocument) -> None:
         invoice = document.invoice
         month = self._closed_months.month_of_document(invoice.date, document.event.id, invoice.number)
-        if month > self.month:
+        if month > self.month or invoice.received:
             return
         order_id = self._invoiced_order_ids.get(document.order, document.order)
         order = self._orders.setdefault(order_id, _InvoicedOrder(month, invoice.currency))
@@ -390,6 +393,23 @@ class MonthlyReport:
             statements,
             is_itemized=True,
         )
+
+
+def _invoiced_orders(documents: Sequence[ReportDocument]) -> dict[str, str]:
+    """Map each order that was created by a ticket transfer to the order that originally bought the tickets.
+
+    Chains of several transfers are followed to their start.
+    """
+    received = {document.order: document.key for document in documents if document.invoice.received}
+    order_by_invoice = {
+        document.key: document.order for document in documents if not document.invoice.received
+    }
+    first_orders: dict[str, str] = {}
+    # Earlier invoices come first, so in a chain from A to B to C, B is resolved to A before C is read.
+    for order, invoice_key in sorted(received.items(), key=lambda item: item[1]):
+        previous = order_by_invoice.get(invoice_key, order)
+        first_orders[order] = first_orders.get(previous, previous)
+    return first_orders
 
 
 def _add_tax(

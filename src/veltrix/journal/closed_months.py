@@ -33,7 +33,7 @@ class Closing(msgspec.Struct, frozen=True):
     documents: dict[str, frozenset[int]]
     """The numbers of the included invoices and credit notes, by event id."""
     titles: dict[str, Text]
-    """The event titles at the time of closing, by event id."""
+    """The titles at the time of closing, by id, of all events that the export lists."""
     closed_ms: int = 0
     """The time of closing. Only payment provider transactions that were recorded by then are included.
 

@@ -49,16 +49,6 @@ class Journal(FactReader[int]):
         self._converter = converter
         self._on_stored = on_stored
 
-    async def rows(
-        self,
-        organizer: str,
-        order: str = "",
-        after: RowPosition | None = None,
-        limit: int = limits.JOURNAL_PAGE_ROWS,
-    ) -> list[JournalRow]:
-        """A page of an organizer's or an order's rows, the oldest first. `after` is a row's `position`."""
-        return await self.select(RowFilter(organizer, order), after, limit)
-
     async def select(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
         return await self._journal.rows(selection, after, limit)
 

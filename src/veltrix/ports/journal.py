@@ -7,7 +7,7 @@ the rows from facts, the numbered changes in each partition of the main database
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
@@ -49,6 +49,11 @@ class JournalRow:
     @property
     def position(self) -> RowPosition:
         return RowPosition(self.at_ms, self.partition, self.seq, self.index)
+
+    @property
+    def orders(self) -> set[str]:
+        """The row's order, and the order of an entry's payer."""
+        return {self.row.order, self.row.payer} if isinstance(self.row, Entry) else {self.row.order}
 
     @property
     def cash_position(self) -> CashPosition:
@@ -95,8 +100,8 @@ class JournalBatch:
     """
 
 
-class JournalStore(Protocol):
-    """Every write is one transaction, and durable when it returns."""
+class JournalWrites(Protocol):
+    """What the journal's writer needs. Every write is one transaction, and durable when it returns."""
 
     async def cursors(self) -> Mapping[int, Cursor]:
         """Return the cursors by partition. A missing partition is at `Cursor()`."""
@@ -114,6 +119,8 @@ class JournalStore(Protocol):
         """Return the stored converter states for `subjects`, which are event, registration or order ids."""
         ...
 
+
+class JournalStore(JournalWrites, Protocol):
     async def rows(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
         """Return the matching rows after `after`, in ascending position."""
         ...
@@ -125,15 +132,24 @@ class JournalStore(Protocol):
         ...
 
     async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
-        """Return totals by event and currency, at a cost independent of the number of rows.
+        """Return totals by event and currency, at a cost independent of the number of settled events.
 
-        The month filter applies only to the received, returned and withdrawn amounts.
+        An event has only the amounts that are due or to be refunded, and is omitted if there are none. The
+        empty event id has the money that moved in the month, for each currency that was ever used.
         """
         ...
 
     async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
         """Return the registrations with a row of this order or with money of its buyer, by their first such
         row."""
+        ...
+
+    async def events_since(self, organizer: str, month: str) -> set[str]:
+        """Return the events that have a row dated in this month or later."""
+        ...
+
+    async def events_of(self, organizer: str, orders: Sequence[str]) -> set[str]:
+        """Return the events with a row of one of these orders, or with money of its buyer."""
         ...
 
     async def close(self) -> None:

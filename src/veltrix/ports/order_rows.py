@@ -59,6 +59,8 @@ class Label(IntFlag):
     RELEASABLE = auto()
     """The order is unpaid, and may be one of a suspicious group."""
     VERIFIED_MAILBOX = auto()
+    LARGE_INVOICE = auto()
+    """The total of an invoice is high enough to require the buyer's address."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,6 +96,8 @@ class OrderRow(NamedTuple):
     figures: Mapping[str, int]
     """What the registration adds to its event's totals, by name."""
     movements: Sequence[Movement] = ()
+    invoices: Collection[tuple[str, str]] = ()
+    """The order and date of each invoice and credit note, without duplicates."""
 
 
 class SearchText(msgspec.Struct, array_like=True, gc=False):
@@ -205,7 +209,19 @@ class SearchTexts(Protocol):
         ...
 
 
-class OrderRowStore(OrderRowWrites, SearchTexts, Protocol):
+class InvoiceRows(Protocol):
+    """Finds events by their invoices and credit notes."""
+
+    async def events_invoiced_since(self, organizer: str, day: str) -> set[str]:
+        """Return the events with a document of this day or later. A month stands for its first day."""
+        ...
+
+    async def events_invoicing(self, organizer: str, orders: Sequence[str]) -> set[str]:
+        """Return the events with a document of one of these orders."""
+        ...
+
+
+class OrderRowStore(OrderRowWrites, SearchTexts, InvoiceRows, Protocol):
     async def totals(self, event: str) -> dict[str, int]:
         """Return the positive sums of the rows' figures, at a cost independent of the number of rows."""
         ...

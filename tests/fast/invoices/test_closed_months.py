@@ -13,6 +13,7 @@ from datetime import date
 import pytest
 
 from tests.support.invoices.business import ADDRESS, BANK, SELLER, request_invoice, workbook_rows
+from tests.support.invoices.full_replay import books_differences
 from tests.support.payments.shop import (
     create_held_order,
     eventually,
@@ -116,6 +117,7 @@ async def treasurer_in_february(rules=limits.NEWEST_RULES):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         advance_clock_to(platform, "2031-02-10T12:00")
         yield Treasurer(platform, await platform.open_event(**EVENT_SETTINGS))
+        assert await books_differences(platform) == []
 
 
 @WITH_RULES_10_AND_NEWEST

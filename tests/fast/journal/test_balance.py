@@ -23,6 +23,7 @@ from veltrix.journal.balance import BalanceCheck
 from veltrix.observability.logging import captured
 from veltrix.observability.metrics import Metrics
 from veltrix.ports.errors import Unavailable
+from veltrix.ports.journal import RowFilter
 
 
 class FaultyJournalStore(MemoryJournal):
@@ -147,6 +148,6 @@ async def test_lag_persists_across_retries_until_rows_are_stored(monkeypatch):
     assert journal.lag_s == pytest.approx(200)
     del store.append
     await until(lambda: journal.lag_s == 0)
-    assert await journal.rows(ORGANIZER)
+    assert await journal.select(RowFilter(ORGANIZER), None, 9)
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)

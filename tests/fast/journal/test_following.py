@@ -17,6 +17,7 @@ from tests.support.platform import until
 from veltrix.adapters.memory import MemoryJournal
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
+from veltrix.ports.journal import RowFilter
 
 
 class FlakyJournalStore(MemoryJournal):
@@ -146,7 +147,7 @@ async def test_background_task_stores_old_and_new_facts_with_retries_and_throttl
         await until(lambda: store.writes > 1)
         deliver_facts(journal, sell(sale, 1).ledger.all[-3:])
         async with asyncio.timeout(30):
-            while len(await journal.rows(ORGANIZER)) < 9:  # noqa: ASYNC110 - the store signals nothing
+            while len(await journal.select(RowFilter(ORGANIZER), None, 9)) < 9:  # noqa: ASYNC110 - no signal
                 await asyncio.sleep(0.001)
     finally:
         task.cancel()

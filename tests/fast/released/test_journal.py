@@ -9,17 +9,20 @@ keep or refund.
 import sqlite3
 from collections import Counter
 from contextlib import AsyncExitStack, closing
+from types import SimpleNamespace
 
 import pytest
 
 from tests.support.filling.served import config_of
+from tests.support.invoices.full_replay import replay_differences
 from tests.support.journal import all_rows, create_journal
 from tests.support.observability.samples import total
 from tests.support.released.stored import ORGANIZER, RELEASES
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sql.journal import SqlJournal
-from veltrix.adapters.sqlite import DocumentsFile, JournalFile, SqliteLedger
-from veltrix.adapters.system import SystemEntropy
+from veltrix.adapters.sql.order_rows import SqlOrderRows
+from veltrix.adapters.sqlite import DocumentsFile, JournalFile, SqliteLedger, SqliteVault
+from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.data_directory import signer_of
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot
@@ -28,6 +31,7 @@ from veltrix.journal.balance import BalanceCheck
 from veltrix.journal.rebookings_legacy import LegacyRebookings
 from veltrix.observability.metrics import Metrics
 from veltrix.ops.stores import audit_journal
+from veltrix.registrations.order_rows.reader import OrderRows
 
 PARTITIONS = 16
 
@@ -101,3 +105,27 @@ async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, 
     shown = dict(shown_balances(responses))
     assert len(shown) > 20 or release.folder.name == "0.1.0", "only the first release showed no balances"
     assert {registration: (totals[registration], paid[registration]) for registration in shown} == shown
+
+
+@pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.folder.name)
+async def test_books_and_totals_equal_a_full_replay_before_any_order_row_is_built(release, tmp_path):
+    data = tmp_path / "data"
+    release.unpack_embedded(data)
+    signer = signer_of(config_of(tmp_path))
+    async with AsyncExitStack() as stack:
+        file = await JournalFile.open(data / "journal.db", synchronous="OFF")
+        ports = SimpleNamespace(
+            queries=await SqliteLedger.open(data / "ledger.db", read_only=True),
+            documents=SqlDocuments(await DocumentsFile.open(data / "documents.db")),
+            vault=await SqliteVault.open(data / "vault.db"),
+            journal=SqlJournal(file),
+            order_rows=SqlOrderRows(file),
+            clock=SystemClock(),
+            entropy=SystemEntropy(),
+        )
+        for opened in (file, ports.queries, ports.documents, ports.vault):
+            stack.push_async_callback(opened.close)
+        rebookings = LegacyRebookings(ports.documents, signer, ports.entropy)
+        journal = create_journal(ports.queries, ports.journal, PARTITIONS, rebookings=rebookings)
+        orders = OrderRows(ports.order_rows, ports.queries, PARTITIONS, ports.clock)
+        assert await replay_differences(ports, signer, journal, orders, ORGANIZER) == []

@@ -47,6 +47,7 @@ DELETE FROM outreach.templates; DELETE FROM outreach.orders; DELETE FROM registr
 DELETE FROM registration.members; DELETE FROM registration.sign_ins; DELETE FROM registration.sessions;
 DELETE FROM registration.journal_rows; DELETE FROM registration.journal_cursors;
 DELETE FROM registration.journal_states; DELETE FROM registration.journal_totals;
+DELETE FROM registration.journal_balances; DELETE FROM registration.order_invoices;
 DELETE FROM registration.order_cursors; DELETE FROM registration.order_events;
 DELETE FROM registration.order_rows; DELETE FROM registration.order_movements;
 DELETE FROM registration.order_totals;

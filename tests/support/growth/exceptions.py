@@ -1,4 +1,4 @@
-"""What may grow with the past, and why. A reason that begins with "Avoidable" describes a known fault."""
+"""What may grow with the past, and why."""
 
 from typing import NamedTuple
 
@@ -13,9 +13,6 @@ class Growth(NamedTuple):
 
 
 _PERSON = Growth(ROWS, "Each event hashes an address under its own key, so each event's key is read.")
-_TOTALS = Growth(
-    ROWS, "Avoidable: the journal returns totals for each event with money, even if it is settled."
-)
 
 EXCEPTIONS = {
     "GET /console": Growth(STEPS, "The number of past events is counted in an index."),
@@ -26,11 +23,5 @@ EXCEPTIONS = {
     "SQL GROUP BY terms": Growth(STEPS, "A bank transfer can name any event, so all event ids are read."),
     "task partition/0": Growth(ROWS, "After a start, all command ids are loaded into a Bloom filter."),
     "task notification/planner": Growth(STEPS, "An erasure indexes the notices since the previous erasure."),
-    "GET /v1/journal/totals": _TOTALS,
-    "GET /console/finances": _TOTALS,
-    "GET /console/finances/open": _TOTALS,
-    "task jobs/invoice_books": Growth(
-        STATEMENTS, "Avoidable: the books of a month replay the whole journal, and load every invoiced order."
-    ),
 }
 """By route, by task, or by a part of a statement that several of them run."""

@@ -16,6 +16,7 @@ from typing import TypeVar
 from tests.payment_doubles.mollie import MollieDouble
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.clock import wall_clock
+from tests.support.invoices.full_replay import books_differences
 from tests.support.money_stories.transport import Response, Transport
 from tests.support.notification.harness import NoPoster
 from tests.support.order_rows import platform_row_differences
@@ -224,6 +225,9 @@ class InProcessTransport:
 
     async def row_differences(self) -> list[str]:
         return await platform_row_differences(self._platform, self.organizer)
+
+    async def books_differences(self) -> list[str]:
+        return await books_differences(self._platform, self.organizer)
 
     def new_errors(self) -> list[str]:
         errors = self._loop.defects[:]

@@ -69,6 +69,7 @@ class Law(StrEnum):
     CODES = "a code pays for no more tickets than it has uses"
     DISPUTES = "a chargeback is booked as the provider has it, and never refunded"
     BALANCE = "the provider's balance equals the books'"
+    REPLAY = "the books equal a replay of the whole journal"
     ROWS = "the stored order rows equal rows that are rebuilt from nothing"
 
 

@@ -89,6 +89,16 @@ MUTANTS = (
         Patch("veltrix.invoices.provider_balance", '"fees": -row.fee_minor, ', ""),
     ),
     MoneyMutant(
+        "the books forget what was open before their month",
+        Law.REPLAY,
+        1,
+        Patch(
+            "veltrix.invoices.accounting_sources",
+            "MonthFilter(organizer)) if event}",
+            "MonthFilter(organizer)) if False}",
+        ),
+    ),
+    MoneyMutant(
         "making the books does not close the month",
         Law.CLOSED_MONTH,
         308,

@@ -252,6 +252,10 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
                 Violation(Law.ROWS, "the stored rows differ", difference)
                 for difference in await transport.row_differences()
             ]
+            story.violations += [
+                Violation(Law.REPLAY, "the books differ", difference)
+                for difference in await transport.books_differences()
+            ]
     except UnreadableError as error:
         story.violations.append(Violation(Law.READABLE, "a key is lost", str(error)))
     except ServerError as error:

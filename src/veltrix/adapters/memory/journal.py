@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from bisect import bisect_right, insort
 from collections import defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from itertools import islice
 from operator import attrgetter
 from typing import Final
 
-from veltrix.domain.accounts.journal import Entry, Totals, moves_cash, totals_of
+from veltrix.domain.accounts.journal import Totals, moves_cash, totals_of
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import (
     CashPosition,
@@ -93,20 +93,25 @@ class MemoryJournal:
         totals = defaultdict[tuple[str, str], Totals](Totals)
         for row in self._rows_of_events(selection):
             row_totals = totals_of(row.row)
-            if not row.row.day.startswith(selection.month):
-                # The cash totals cover only the selected month. The other totals cover all months.
-                row_totals = row_totals._replace(received_minor=0, returned_minor=0, withdrawn_minor=0)
-            totals[row.event, row.currency] = totals[row.event, row.currency].plus(row_totals)
-        return dict(totals)
+            owed = Totals(due_minor=row_totals.due_minor, refund_minor=row_totals.refund_minor)
+            is_in_month = row.row.day.startswith(selection.month)
+            moved = row_totals._replace(due_minor=0, refund_minor=0) if is_in_month else Totals()
+            for event, change in ((row.event, owed), ("", moved)):
+                totals[event, row.currency] = totals[event, row.currency].plus(change)
+        return {
+            (event, currency): sums for (event, currency), sums in totals.items() if any(sums) or not event
+        }
 
     async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
         self._check_open()
-        registrations = (
-            row.registration
-            for row in self._rows.get(organizer, ())
-            if row.row.order == order or (isinstance(row.row, Entry) and row.row.payer == order)
-        )
+        registrations = (row.registration for row in self._rows[organizer] if order in row.orders)
         return list(dict.fromkeys(registrations))[:limit]
+
+    async def events_since(self, organizer: str, month: str) -> set[str]:
+        return {row.event for row in self._rows[organizer] if row.row.day >= month}
+
+    async def events_of(self, organizer: str, orders: Sequence[str]) -> set[str]:
+        return {row.event for row in self._rows[organizer] if row.orders.intersection(orders)}
 
     async def close(self) -> None:
         self._closed = True

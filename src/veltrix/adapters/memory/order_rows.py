@@ -129,6 +129,12 @@ class MemoryOrderRows:
             if stored.organizer == organizer and any(self._totals[event][name] > 0 for name in figures)
         )
 
+    async def events_invoiced_since(self, organizer: str, day: str) -> set[str]:
+        return {event for event, _, issued in self._invoices(organizer) if issued >= day}
+
+    async def events_invoicing(self, organizer: str, orders: Sequence[str]) -> set[str]:
+        return {event for event, order, _ in self._invoices(organizer) if order in orders}
+
     async def event_terms(self, organizer: str) -> dict[str, EventTerms]:
         return {
             event: stored.terms
@@ -141,3 +147,12 @@ class MemoryOrderRows:
 
     def _labelled(self, event: str, labels: Label) -> list[OrderRow]:
         return [row for row in self._rows[event].values() if row.labels & labels]
+
+    def _invoices(self, organizer: str) -> list[tuple[str, str, str]]:
+        return [
+            (event, *invoice)
+            for event, stored in self._events.items()
+            if stored.organizer == organizer
+            for row in self._rows[event].values()
+            for invoice in row.invoices
+        ]

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -34,25 +35,60 @@ _ROW_COLUMNS: Final = (
 _ADD_ROWS: Final = (
     f"INSERT INTO registration.journal_rows ({_ROW_COLUMNS}, order_id, other_payer, day) VALUES {{}}"
 )
-_ADD_TOTALS: Final = """
-INSERT INTO registration.journal_totals AS stored
-    (organizer, event, currency, month, partition, received_minor, returned_minor, due_minor, refund_minor,
-     withdrawn_minor)
-VALUES {} ON CONFLICT (organizer, event, currency, month, partition) DO UPDATE SET
+_AMOUNTS: Final = ", ".join(Totals._fields)
+_SUMS: Final = ", ".join(f"sum({amount})" for amount in Totals._fields)
+_ADD_AMOUNTS: Final = """
     received_minor = stored.received_minor + excluded.received_minor,
     returned_minor = stored.returned_minor + excluded.returned_minor,
     due_minor = stored.due_minor + excluded.due_minor,
     refund_minor = stored.refund_minor + excluded.refund_minor,
     withdrawn_minor = stored.withdrawn_minor + excluded.withdrawn_minor
 """
-_TOTALS: Final = """
-SELECT event, currency,
-    sum(CASE WHEN month LIKE $2 THEN received_minor ELSE 0 END),
-    sum(CASE WHEN month LIKE $2 THEN returned_minor ELSE 0 END),
-    sum(due_minor), sum(refund_minor),
-    sum(CASE WHEN month LIKE $2 THEN withdrawn_minor ELSE 0 END)
-FROM registration.journal_totals WHERE organizer = $1 {} GROUP BY event, currency
+_ADD_TOTALS: Final = f"""
+INSERT INTO registration.journal_totals AS stored (organizer, event, currency, partition, month, {_AMOUNTS})
+VALUES {{}} ON CONFLICT (organizer, event, currency, month, partition) DO UPDATE SET {_ADD_AMOUNTS}
 """
+_ADD_BALANCES: Final = f"""
+INSERT INTO registration.journal_balances AS stored (organizer, event, currency, partition, {_AMOUNTS})
+VALUES {{}} ON CONFLICT (organizer, event, currency, partition) DO UPDATE SET {_ADD_AMOUNTS}
+"""
+_ADVANCE_BALANCES: Final = """
+UPDATE registration.journal_cursors SET summed_seq = seq
+WHERE partition = $1 AND summed_seq = $2 RETURNING seq
+"""
+_OUTDATED_BALANCES: Final = "SELECT partition FROM registration.journal_cursors WHERE summed_seq <> seq"
+_REBUILD_BALANCES: Final = (
+    "UPDATE registration.journal_cursors SET summed_seq = seq WHERE partition = $1",
+    "DELETE FROM registration.journal_balances WHERE partition = $1",
+    f"""
+    INSERT INTO registration.journal_balances (organizer, event, currency, partition, {_AMOUNTS})
+    SELECT organizer, event, currency, partition, {_SUMS} FROM registration.journal_totals
+    WHERE partition = $1 GROUP BY organizer, event, currency, partition
+    UNION ALL
+    SELECT organizer, '', currency, partition, {_SUMS} FROM registration.journal_totals
+    WHERE partition = $1 GROUP BY organizer, currency, partition
+    """,
+)
+# A reset leaves the balances, as in release 1.0.0. The partition's next cursor rebuilds them.
+_FROM_BALANCES: Final = """
+FROM registration.journal_balances AS balance WHERE organizer = $1
+    AND EXISTS (SELECT 1 FROM registration.journal_cursors WHERE partition = balance.partition)
+"""
+# $3 is 1 for all time, and 0 for the month $2.
+_TOTALS: Final = f"""
+WITH parts (event, currency, {_AMOUNTS}) AS (
+    SELECT event, currency, 0, 0, due_minor, refund_minor, 0
+    {_FROM_BALANCES} AND (due_minor <> 0 OR refund_minor <> 0) AND event <> '' {{events}}
+    UNION ALL
+    SELECT '', currency, received_minor * $3, returned_minor * $3, 0, 0, withdrawn_minor * $3
+    {_FROM_BALANCES} {{events_or_all}}
+    UNION ALL
+    SELECT '', currency, received_minor, returned_minor, 0, 0, withdrawn_minor
+    FROM registration.journal_totals WHERE organizer = $1 AND month = $2 AND $3 = 0 {{events}}
+)
+SELECT event, currency, {_SUMS} FROM parts GROUP BY event, currency
+"""
+_EVENTS_SINCE: Final = "SELECT event FROM registration.journal_totals WHERE organizer = $1 AND month >= $2"
 _CASH_ROWS: Final = f"""
 SELECT {_ROW_COLUMNS} FROM registration.journal_rows WHERE organizer = $1 AND kind = 'cash' {{}}
 ORDER BY day DESC, at_ms DESC, partition DESC, seq DESC, number DESC LIMIT $2
@@ -70,6 +106,11 @@ SELECT registration FROM (
     SELECT registration, at_ms, seq FROM registration.journal_rows
     WHERE organizer = $1 AND other_payer = $2 AND other_payer <> ''
 ) AS concerned GROUP BY registration ORDER BY min(at_ms), min(seq), registration LIMIT $3
+"""
+_EVENTS_OF_ORDERS: Final = """
+SELECT event FROM registration.journal_rows WHERE organizer = $1 AND order_id IN {0}
+UNION ALL
+SELECT event FROM registration.journal_rows WHERE organizer = $1 AND other_payer IN {0} AND other_payer <> ''
 """
 
 _encode = msgspec.json.Encoder().encode
@@ -89,7 +130,7 @@ class SqlJournal(DerivedStore):
 
     async def append(self, partition: int, before: Cursor, after: Cursor, batch: JournalBatch) -> bool:
         rows = [_encode_row(row) for row in batch.rows]
-        totals = _monthly_total_values(batch.rows)
+        totals, balances = _totals_and_balances(batch.rows)
         states = [(partition, subject, state) for subject, state in batch.states.items() if state is not None]
         deleted = [subject for subject, state in batch.states.items() if state is None]
 
@@ -98,6 +139,10 @@ class SqlJournal(DerivedStore):
                 return False
             await insert_rows(run, _ADD_ROWS, rows)
             await insert_rows(run, _ADD_TOTALS, totals)
+            if await run(_ADVANCE_BALANCES, partition, before.seq):
+                await insert_rows(run, _ADD_BALANCES, balances)
+            else:
+                await _rebuild_balances(partition, run)
             await insert_rows(run, _PUT_STATES, states)
             for chunk in chunks(deleted):
                 await run(
@@ -149,13 +194,28 @@ class SqlJournal(DerivedStore):
         ]
 
     async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
-        values: list[Any] = [selection.organizer, f"{selection.month}%"]
-        conditions = _conditions(values, ("event IN", sorted(selection.events)))
-        rows = await self._tables.read(_TOTALS.format(conditions), *values)
+        for (partition,) in await self._tables.read(_OUTDATED_BALANCES):
+            await self._tables.transaction(partial(_rebuild_balances, partition))
+        values: list[Any] = [selection.organizer, selection.month, int(not selection.month)]
+        events = _conditions(values, ("event IN", sorted(selection.events)))
+        query = _TOTALS.format(events=events, events_or_all=events or "AND event = ''")
+        rows = await self._tables.read(query, *values)
         return {(event, currency): Totals(*map(int, sums)) for event, currency, *sums in rows}
 
     async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
         return [row[0] for row in await self._tables.read(_REGISTRATIONS, organizer, order, limit)]
+
+    async def events_since(self, organizer: str, month: str) -> set[str]:
+        return {event for (event,) in await self._tables.read(_EVENTS_SINCE, organizer, month)}
+
+    async def events_of(self, organizer: str, orders: Sequence[str]) -> set[str]:
+        query = _EVENTS_OF_ORDERS.format(placeholders(len(orders), after=1))
+        return {event for (event,) in await self._tables.read(query, organizer, *orders)}
+
+
+async def _rebuild_balances(partition: int, run: Run) -> None:
+    for statement in _REBUILD_BALANCES:
+        await run(statement, partition)
 
 
 def _conditions(values: list[Any], *conditions: tuple[str, Sequence[Any]]) -> str:
@@ -168,12 +228,16 @@ def _conditions(values: list[Any], *conditions: tuple[str, Sequence[Any]]) -> st
     return text
 
 
-def _monthly_total_values(rows: Sequence[JournalRow]) -> list[tuple[Any, ...]]:
-    totals = defaultdict[tuple[str, str, str, str, int], Totals](Totals)
+def _totals_and_balances(rows: Sequence[JournalRow]) -> list[list[tuple[Any, ...]]]:
+    """Return the values of `_ADD_TOTALS` and of `_ADD_BALANCES`."""
+    totals, balances = (defaultdict[tuple[Any, ...], Totals](Totals) for _ in range(2))
     for row in rows:
-        key = row.organizer, row.event, row.currency, row.row.day[: len("YYYY-MM")], row.partition
+        key = row.organizer, row.event, row.currency, row.partition, row.row.day[: len("YYYY-MM")]
         totals[key] = totals[key].plus(totals_of(row.row))
-    return [(*key, *sums) for key, sums in totals.items()]
+    for (organizer, event, currency, partition, _), sums in totals.items():
+        for balance in ((organizer, event, currency, partition), (organizer, "", currency, partition)):
+            balances[balance] = balances[balance].plus(sums)
+    return [[(*key, *sums) for key, sums in table.items()] for table in (totals, balances)]
 
 
 def _encode_row(stored: JournalRow) -> tuple[Any, ...]:

@@ -41,6 +41,11 @@ INSERT INTO registration.order_movements
     (event, registration, arrival, number, key, at_ms, amount_minor, content)
 VALUES {}
 """
+_DELETE_INVOICES: Final = "DELETE FROM registration.order_invoices WHERE registration IN {}"
+_ADD_INVOICES: Final = """
+INSERT INTO registration.order_invoices (event, organizer, registration, order_id, day) VALUES {}
+"""
+_INVOICED_EVENTS: Final = "SELECT DISTINCT event FROM registration.order_invoices WHERE organizer = $1"
 _ADD_TOTALS: Final = """
 INSERT INTO registration.order_totals AS stored (event, organizer, name, amount) VALUES {}
 ON CONFLICT (event, name) DO UPDATE SET amount = stored.amount + excluded.amount
@@ -102,7 +107,7 @@ class SqlOrderRows(DerivedStore):
     _deletions = tuple(
         f"DELETE FROM registration.{table} "
         "WHERE event IN (SELECT event FROM registration.order_events WHERE partition = $1)"
-        for table in ("order_rows", "order_movements", "order_totals", "order_events")
+        for table in ("order_rows", "order_movements", "order_invoices", "order_totals", "order_events")
     )
 
     async def write(
@@ -186,6 +191,14 @@ class SqlOrderRows(DerivedStore):
         query = _EVENTS_WITH.format(placeholders(len(figures), after=1))
         return sorted({event for (event,) in await self._tables.read(query, organizer, *figures)})
 
+    async def events_invoiced_since(self, organizer: str, day: str) -> set[str]:
+        query = f"{_INVOICED_EVENTS} AND day >= $2"
+        return {event for (event,) in await self._tables.read(query, organizer, day)}
+
+    async def events_invoicing(self, organizer: str, orders: Sequence[str]) -> set[str]:
+        query = f"{_INVOICED_EVENTS} AND order_id IN {placeholders(len(orders), after=1)}"
+        return {event for (event,) in await self._tables.read(query, organizer, *orders)}
+
     async def event_terms(self, organizer: str) -> dict[str, EventTerms]:
         terms: dict[str, EventTerms] = {}
         for content, events in await self._tables.read(_EVENT_TERMS, organizer):
@@ -207,7 +220,8 @@ async def _replace_rows(run: Run, change: EventChanges) -> None:
     for ids in chunks([row.registration for row in change.rows]):
         if replaced := await run(_DELETE_ROWS.format(placeholders(len(ids))), *ids):
             difference.subtract(sum_figures(json.decode(figures) for (figures,) in replaced))
-            await run(_DELETE_MOVEMENTS.format(placeholders(len(ids))), *ids)
+            for deletion in (_DELETE_MOVEMENTS, _DELETE_INVOICES):
+                await run(deletion.format(placeholders(len(ids))), *ids)
     rows = [
         (event, row.registration, row.seq, row.arrival, int(row.labels), row.person, json.encode(row.figures))
         for row in change.rows
@@ -226,7 +240,13 @@ async def _replace_rows(run: Run, change: EventChanges) -> None:
         for row in change.rows
         for number, part in enumerate(row.movements)
     ]
+    invoices = [
+        (event, change.organizer, row.registration, *invoice)
+        for row in change.rows
+        for invoice in row.invoices
+    ]
     totals = [(event, change.organizer, name, amount) for name, amount in difference.items() if amount]
     await insert_rows(run, _ADD_ROWS, rows)
     await insert_rows(run, _ADD_MOVEMENTS, movements)
+    await insert_rows(run, _ADD_INVOICES, invoices)
     await insert_rows(run, _ADD_TOTALS, totals)

@@ -28,6 +28,7 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.money.invoicing import needs_address
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
 from veltrix.domain.money.unpaid import is_releasable
 from veltrix.domain.orders.registration import (
@@ -38,6 +39,7 @@ from veltrix.domain.orders.registration import (
     Registration,
     RegistrationStatus,
 )
+from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import tickets_without_slot
 from veltrix.domain.statement import Statement, statement_of, without_test_money
@@ -65,7 +67,10 @@ def order_row(event: Event, registration: Registration, seq: int = 0) -> OrderRo
             labels |= Label.MONEY_KEPT
     counted = {name: amount for name, amount in figures.items() if amount} | label_figures(labels)
     person = registration.person if status in ACTIVE else ""
-    return OrderRow(registration.id, seq, registration.arrival, labels, person, counted, movements)
+    invoices = {
+        (order_of_invoice(registration, invoice), invoice.date) for invoice in registration.invoices or ()
+    }
+    return OrderRow(registration.id, seq, registration.arrival, labels, person, counted, movements, invoices)
 
 
 def labels_of(members: Iterable[Enum]) -> Label:
@@ -99,8 +104,10 @@ def _labels(event: Event, registration: Registration) -> Label:
     labels = Label.ORDER | Label[registration.status.name]
     for pending in _pending_labels(event, registration):
         labels |= pending
-    if registration.invoices:
+    for invoice in registration.invoices or ():
         labels |= Label.INVOICED
+        if needs_address(invoice.currency, invoice.total_minor()):
+            labels |= Label.LARGE_INVOICE
     if registration.status is RegistrationStatus.EXPIRED or PaymentState.DUE in registration.payment_states():
         labels |= Label.DEBTOR
     if is_releasable(registration):

@@ -64,7 +64,7 @@ EXEMPT_STORES_BY_REASON = {
         change provider_comparison settled_payment
         refund-unsent stall statement_time task_review task_snapshots turn event-with-pins
         coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states
-        journal.journal_totals log.identity ledger.spots
+        journal.journal_totals journal.journal_balances journal.order_invoices log.identity ledger.spots
         journal.order_cursors journal.order_events journal.order_movements journal.order_totals
         ledger.partitions ledger.counters ledger.pools ledger.published outreach.revisions notices.positions
         notices.jobs notices.holds notices.mail_usage notices.targets notices.progress

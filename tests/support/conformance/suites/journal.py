@@ -152,15 +152,41 @@ async def test_totals_reflect_appended_rows_and_resets(filled_store):
     assert await filled_store.append(
         0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([replace(PAID, seq=4)])
     )
-    second_event_totals = {("evt_2", "EUR"): Totals(due_minor=2**40)}
+    second_event_totals = {("evt_2", "EUR"): Totals(due_minor=2**40), ("", "EUR"): Totals()}
     for month, received_minor in (("", 15), ("2031-01", 10), ("2031-03", 0)):
-        expected = {("evt_1", "EUR"): Totals(received_minor, due_minor=2**40 - 15)} | second_event_totals
+        expected = second_event_totals | {
+            ("evt_1", "EUR"): Totals(due_minor=2**40 - 15),
+            ("", "EUR"): Totals(received_minor),
+        }
         assert await filled_store.totals(MonthFilter("acme", month=month)) == expected
     assert (
         await filled_store.totals(MonthFilter("acme", frozenset({"evt_2", "evt_3"}))) == second_event_totals
     )
     assert await filled_store.reset(0, Cursor(seq=4, mark="d"))
     assert await filled_store.totals(MonthFilter("acme")) == second_event_totals
+
+
+async def test_totals_omit_a_settled_event_and_begin_anew_after_a_reset(filled_store):
+    assert await filled_store.reset(0, CURSORS[0])
+    assert await filled_store.append(0, Cursor(), Cursor(1, "a"), JournalBatch([CHARGED]))
+    paid = replace(PAID, seq=2, row=structs.replace(PAID.row, amount_minor=2**40))
+    assert await filled_store.append(0, Cursor(1, "a"), Cursor(2, "b"), JournalBatch([paid]))
+    received = {("", "EUR"): Totals(received_minor=2**40)}
+    assert await filled_store.totals(MonthFilter("acme")) == received | {
+        ("evt_2", "EUR"): Totals(due_minor=2**40)
+    }
+    for month in ("", "2031-01"):
+        assert await filled_store.totals(MonthFilter("acme", frozenset({"evt_1"}), month)) == received
+    assert await filled_store.totals(MonthFilter("other")) == {}
+
+
+async def test_events_are_found_by_month_order_and_payer(filled_store):
+    march = replace(PAID, event="evt_4", seq=4, row=entry("ord_c", "ord_d", "2031-03-01"))
+    assert await filled_store.append(0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([march]))
+    assert await filled_store.events_since("acme", "2031-02") == {"evt_1", "evt_2", "evt_4"}
+    assert await filled_store.events_since("acme", "2031-03") == {"evt_4"}
+    assert await filled_store.events_of("acme", ["ord_a"]) == {"evt_1", "evt_2"}
+    assert await filled_store.events_of("acme", ["ord_b", "ord_d"]) == {"evt_1", "evt_4"}
 
 
 async def test_registrations_of_an_order_include_those_it_paid_for(filled_store):

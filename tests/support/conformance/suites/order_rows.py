@@ -65,6 +65,19 @@ async def test_a_replaced_row_leaves_totals_duplicates_and_movements(rows):
     assert await rows.events_with("acme", ["paid"]) == []
 
 
+async def test_invoices_are_found_by_day_and_order_until_their_row_is_replaced_or_reset(rows):
+    invoiced = ADA._replace(invoices={("ord_1", "2031-02-28"), ("ord_2", "2031-03-01")})
+    assert await rows.write(0, FIRST, SECOND, gala(invoiced))
+    for day, events in (("2031-03", {GALA}), ("2031-03-01", {GALA}), ("2031-03-02", set())):
+        assert await rows.events_invoiced_since("acme", day) == events
+    assert await rows.events_invoicing("acme", ["ord_0", "ord_2"]) == {GALA}
+    assert await rows.events_invoicing("other", ["ord_2"]) == set()
+    assert await rows.write(0, SECOND, SECOND, gala(ADA._replace(invoices={("ord_1", "2031-02-28")})))
+    assert await rows.events_invoicing("acme", ["ord_2"]) == set()
+    assert await rows.reset(0, SECOND)
+    assert await rows.events_invoiced_since("acme", "2031-01") == set()
+
+
 async def test_writing_many_rows_again_does_not_count_them_twice(rows):
     many = [OrderRow(f"reg_{number}", 10, number, Label.HELD, "", {"held": 1}) for number in range(120)]
     for _ in range(2):

@@ -35,12 +35,31 @@ CREATE TABLE journal_totals (
     withdrawn_minor INTEGER NOT NULL DEFAULT 0,
     PRIMARY KEY (organizer, event, currency, month, partition)
 ) STRICT;
+CREATE INDEX journal_totals_by_month ON journal_totals (organizer, month, event);
+
+-- The sums of `journal_totals` over all months. The empty event stands for all of an organizer's events. They include
+-- the facts up to `journal_cursors.summed_seq`, which falls behind when release 1.0.0 writes the journal.
+CREATE TABLE journal_balances (
+    organizer TEXT NOT NULL,
+    event TEXT NOT NULL,
+    currency TEXT NOT NULL,
+    partition INTEGER NOT NULL,
+    received_minor INTEGER NOT NULL,
+    returned_minor INTEGER NOT NULL,
+    due_minor INTEGER NOT NULL,
+    refund_minor INTEGER NOT NULL,
+    withdrawn_minor INTEGER NOT NULL,
+    PRIMARY KEY (organizer, event, currency, partition)
+) STRICT;
+CREATE INDEX journal_open ON journal_balances (organizer, event, currency)
+    WHERE due_minor <> 0 OR refund_minor <> 0;
 
 -- The last fact of each partition that is in `journal_rows`.
 CREATE TABLE journal_cursors (
     partition INTEGER PRIMARY KEY,
     seq INTEGER NOT NULL,
-    mark TEXT NOT NULL
+    mark TEXT NOT NULL,
+    summed_seq INTEGER NOT NULL DEFAULT -1
 ) STRICT;
 
 -- What the conversion of facts of rules 1 to 10 remembers about an event or a registration.
@@ -100,6 +119,18 @@ CREATE TABLE order_movements (
 ) STRICT;
 CREATE INDEX order_movements_by_time ON order_movements (event, at_ms, registration);
 CREATE INDEX order_movements_by_key ON order_movements (event, key);
+
+-- The order and date of each registration's invoices and credit notes.
+CREATE TABLE order_invoices (
+    registration TEXT NOT NULL,
+    order_id TEXT NOT NULL,
+    day TEXT NOT NULL,
+    event TEXT NOT NULL,
+    organizer TEXT NOT NULL,
+    PRIMARY KEY (registration, order_id, day)
+) STRICT;
+CREATE INDEX order_invoices_by_day ON order_invoices (organizer, day);
+CREATE INDEX order_invoices_by_order ON order_invoices (organizer, order_id);
 
 -- What the `figures` of an event's rows add up to. It changes in the same transaction.
 CREATE TABLE order_totals (

@@ -51,6 +51,19 @@ CREATE TABLE IF NOT EXISTS registration.order_movements (
 CREATE INDEX IF NOT EXISTS order_movements_by_time ON registration.order_movements (event, at_ms, registration);
 CREATE INDEX IF NOT EXISTS order_movements_by_key ON registration.order_movements (event, key);
 
+-- The order and date of each registration's invoices and credit notes.
+CREATE TABLE IF NOT EXISTS registration.order_invoices (
+    registration text COLLATE "C" NOT NULL,
+    order_id text COLLATE "C" NOT NULL,
+    day text COLLATE "C" NOT NULL,
+    event text COLLATE "C" NOT NULL,
+    organizer text COLLATE "C" NOT NULL,
+    PRIMARY KEY (registration, order_id, day)
+);
+CREATE INDEX IF NOT EXISTS order_invoices_by_day ON registration.order_invoices (organizer, day);
+CREATE INDEX IF NOT EXISTS order_invoices_by_order ON registration.order_invoices (organizer, order_id);
+GRANT SELECT, INSERT, DELETE ON registration.order_invoices TO veltrix_registration;
+
 -- What the `figures` of an event's rows add up to. It changes in the same transaction.
 CREATE TABLE IF NOT EXISTS registration.order_totals (
     event text COLLATE "C" NOT NULL,
