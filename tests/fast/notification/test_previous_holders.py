@@ -8,6 +8,7 @@ by recipient. Rebooking moves a registration to another date of a series, here f
 import pytest
 
 from tests.support.console.browsing import mails
+from tests.support.notification.mails import parse_mail
 from tests.support.payments.shop import eventually
 from tests.support.platform import new_idempotency_key
 from tests.support.series.changes import series_mails
@@ -142,6 +143,10 @@ async def test_credit_note_mail_links_to_the_rebooked_registration():
         mail = next(mail for mail in harness.seen["ada"] if "/invoices/4/" in mail)
         assert link_in(mail) == rebooked_link
         assert "18 March" not in mail
+        sent = [parse_mail(mail.content) for mail in harness.mailbox.sent.values()]
+        for number, subject in ((3, "Your invoice: "), (4, "Your credit note: ")):
+            with_document = next(mail for mail in sent if f"/invoices/{number}/" in mail.text)
+            assert with_document.message["subject"].startswith(subject)
         assert "/invoices/4/" in (await harness.platform.public.get(f"/r/{rebooked_link}/invoice")).text
 
 

@@ -65,7 +65,7 @@ class TransferHarness:
                 name = mail.recipient.partition("@")[0]
                 parsed = parse_mail(mail.content)
                 self.seen.setdefault(name, []).append(" ".join(parsed.text.split()))
-                if not parsed.message["subject"].startswith("Your invoice"):
+                if not parsed.message["subject"].startswith(("Your invoice", "Your credit note")):
                     assert name not in texts, parsed.message["subject"]
                     texts[name] = self.seen[name][-1]
         return texts

@@ -111,6 +111,8 @@ class Variant(NamedTuple):
     """Whether the ticket was booked with a pass for several visits."""
     is_multi_date_invoice: bool = False
     """Whether the mail only carries an invoice for several dates of a series, and shows none of them."""
+    is_credit_note: bool = False
+    """Whether the mail only carries the cancellation of an invoice."""
     is_part_of_booking: bool = False
     """Whether other dates were booked too. They get no separate mail if their reservation also ends."""
     is_visit_returned: bool = False
@@ -358,6 +360,7 @@ class PreparedTemplate:
             "has_decline_note": variant.has_decline_note,
             "has_declined": variant.has_declined,
             "may_pay_online": spec.payment is not None and spec.payment.online is not None,
+            "is_credit_note": variant.is_credit_note,
             "visit_back": variant.is_visit_returned,
             "with_others": variant.is_part_of_booking,
             "transferred": variant.transferred,

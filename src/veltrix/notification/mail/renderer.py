@@ -85,6 +85,7 @@ from veltrix.notification.mail.calendar import Entry
 from veltrix.notification.mail.composition import SenderIdentity
 from veltrix.notification.mail.custom_text_language import TemplateFault
 from veltrix.notification.mail.custom_texts import CustomText, CustomTextCache
+from veltrix.notification.mail.invoices import mailed_invoices
 from veltrix.notification.mail.messages import MessageTexts
 from veltrix.notification.mail.prepared_template import (
     Details,
@@ -394,7 +395,10 @@ def _variant(
         kind, registration.status, is_attendee, locale, today_ms, is_donation=registration.is_donation
     )
     if kind is NoticeKind.INVOICE:
-        variant = variant._replace(is_multi_date_invoice=_covers_other_occurrences(registration, files))
+        variant = variant._replace(
+            is_multi_date_invoice=_covers_other_occurrences(registration, files),
+            is_credit_note={invoice.cancels for invoice in mailed_invoices(data)} == {True},
+        )
     if data.previous_holder is not None:  # the recipient has transferred the tickets to somebody else
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
