@@ -20,6 +20,9 @@ class SeriesReader(Protocol):
     async def exists(self, organizer: str, series: str) -> bool:
         """Return whether the series exists. An event keeps its series id after the series is dissolved."""
 
+    async def events_of(self, organizer: str, series: str) -> list[str]:
+        """Return the ids of a series' events, or none if the series does not exist."""
+
     async def series_ids_by_event(self, organizer: str) -> dict[str, str]:
         """Map event ids to series ids, for the organizer's events that belong to a series."""
 

@@ -386,6 +386,8 @@ OWN_ACCOUNTS_FRESH_S: Final = 30
 OWN_ACCOUNTS_CACHED_MAX: Final = 1_000
 """The number of organizers whose bank accounts are cached."""
 REFUND_FILE_MAX_PEOPLE: Final = 2_000
+REFUND_FILES_PER_READ: Final = 20
+RETURNED_REFUND_DAYS: Final = 400  # between a refund file and a statement that shows a refund's return
 ENTERED_ACCOUNTS_KEPT: Final = 20  # for each order, as the history of its refund account
 PAYMENT_DAY_S: Final = 24 * 3600  # shorter in simulations
 PAYMENT_MINUTE_S: Final = 60  # also shorter in simulations

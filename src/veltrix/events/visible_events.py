@@ -24,11 +24,10 @@ async def visible_events(key: ApiKey, series_reader: SeriesReader, series: str =
     if not series:
         return query
     # Only the series know their occurrences: an event keeps its series' id after the series is dissolved.
-    memberships = (await series_reader.series_ids_by_event(key.organizer)).items()
     if series == NO_SERIES:
+        memberships = (await series_reader.series_ids_by_event(key.organizer)).items()
         return replace(
             query, excluded_ids={event for event, owner in memberships if key.can_access_event(owner)}
         )
-    return replace(
-        query, ids={event for event, owner in memberships if owner == series and key.can_access_event(event)}
-    )
+    events = await series_reader.events_of(key.organizer, series)
+    return replace(query, ids=set(filter(key.can_access_event, events)))

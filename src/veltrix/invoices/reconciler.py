@@ -105,13 +105,14 @@ class InvoiceReconciler:
         Raises `Problem` if it must be retried.
         """
         await self.reaction.catch_up()
-        async for record in self._checks.scan(organizer):
-            if record.document.due_ms != _NEVER:
-                try:
-                    await self._reconcile(record.value)
-                except Problem as problem:
-                    if problem.code != "upgrade_in_progress":  # may last indefinitely, so do not retry
-                        raise
+        for record in await self._checks.load_current(
+            organizer, lambda check: check.document.due_ms != _NEVER
+        ):
+            try:
+                await self._reconcile(record.value)
+            except Problem as problem:
+                if problem.code != "upgrade_in_progress":  # may last indefinitely, so do not retry
+                    raise
 
     async def _review_orders(self, organizer: str, registration_id: str) -> None:
         # An organizer without an invoice number prefix has no issued or requested invoices.

@@ -40,14 +40,11 @@ class SeriesRecipients:
 
         `to` is the message's recipient filter. Dates for which the filter is invalid are skipped.
         """
-        series_ids = await self._series.series_ids_by_event(event.organizer)
+        series = event.spec.series
+        event_ids = await self._series.events_of(event.organizer, series.id) if series else []
         events = []
-        for other_event_id, series_id in series_ids.items():
-            is_wanted = (
-                series_id == series_ids.get(event.id)
-                and other_event_id != event.id
-                and key.can_access_event(other_event_id)
-            )
+        for other_event_id in event_ids if event.id in event_ids else ():
+            is_wanted = other_event_id != event.id and key.can_access_event(other_event_id)
             view = await self._ports.queries.event(other_event_id) if is_wanted else None
             if view is None or not view.event.spec.is_date or view.event.status is EventStatus.DRAFT:
                 continue

@@ -15,6 +15,7 @@ from typing import Final
 
 from msgspec import UNSET
 
+from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource, ReceivedPayment, Refund, RefundStatus
 from veltrix.domain.statement import statement_of
 from veltrix.formatting.email_addresses import same_email
@@ -27,7 +28,7 @@ from veltrix.organizers.privacy.export_schemas import (
     PersonExport,
 )
 from veltrix.organizers.privacy.stores import PersonalDataStore
-from veltrix.payments.bank.refund_file_records import FileState, RefundFileStore
+from veltrix.payments.bank.refund_file_records import RefundFileStore
 from veltrix.payments.bank.unmatched_payments import UnmatchedPayment, UnmatchedPaymentStore
 from veltrix.payments.online.unaccounted import Unaccounted, UnaccountedStore
 from veltrix.payments.operations import is_imported_reference
@@ -142,7 +143,11 @@ class BankAccountData(PersonalDataStore):
         key_ids = {key for event_data in subject.presences for key in event_data.keys}
         orders = {order for event_data in subject.presences for order in event_data.orders}
         encrypted: list[tuple[str, str, EncryptedAccount]] = []
-        async for record in self._files.files(subject.organizer, tuple(FileState)):
+        if not subject.presences:
+            return []
+        # No file is older than its events. One day allows for clocks that differ.
+        since_ms = min(event_data.cached_event.event.created_ms for event_data in subject.presences)
+        async for record in self._files.created_since(subject.organizer, since_ms - limits.DAY_MS):
             encrypted += [
                 (entry.event or record.document.event, entry.registration, entry.account)
                 for entry in record.value.entries

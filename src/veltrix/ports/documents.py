@@ -5,7 +5,7 @@ Content is encrypted before it comes here (`records/store.py`).
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol
 
@@ -52,6 +52,7 @@ class Selection:
     event: str = ""
     about: str = ""
     before: tuple[int, str] | None = None
+    with_archived: bool = True
 
 
 class Documents(Protocol):
@@ -69,6 +70,10 @@ class Documents(Protocol):
 
         Its creation time, event and `about` stay. Of several callers with the same version, one gets True.
         """
+        ...
+
+    async def archive(self, organizer: str, kind: str, versions: Mapping[str, int]) -> None:
+        """Archive these versions of documents, by id. A document's next version is not archived."""
         ...
 
     async def document(self, organizer: str, kind: str, document: str) -> Document | None:

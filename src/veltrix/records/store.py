@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Generic, TypeVar
 
@@ -22,6 +23,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.ports.documents import Document, Documents, Selection
+from veltrix.ports.errors import PortError
 from veltrix.ports.paging import read_pages, rows_of
 from veltrix.ports.system import Entropy
 
@@ -179,6 +181,27 @@ class RecordStore(Generic[T]):
 
     async def load_all(self, organizer: str, *, event: str = "", about: str = "") -> list[Record[T]]:
         return [record async for record in self.scan(organizer, event=event, about=about)]
+
+    async def load_current(
+        self, organizer: str, is_current: Callable[[Record[T]], bool], *, event: str = ""
+    ) -> list[Record[T]]:
+        """Return the current records, the newest first, and archive the others so that later calls skip them.
+
+        All callers for a kind must agree on `is_current`, and only a change may make a record current again.
+        """
+
+        async def read(before: tuple[int, str] | None, limit: int) -> list[Record[T]]:
+            selection = Selection(organizer, self.kind, event, before=before, with_archived=False)
+            return [self._decrypt(document) for document in await self._documents.documents(selection, limit)]
+
+        current = []
+        async for page in read_pages(read, None, lambda record: record.position):
+            past = {record.id: record.document.version for record in page if not is_current(record)}
+            current += [record for record in page if record.id not in past]
+            if past:
+                with suppress(PortError):  # the records are also read while the disk is full
+                    await self._documents.archive(organizer, self.kind, past)
+        return current
 
     async def latest(self, organizer: str, about: Sequence[str]) -> list[Record[T]]:
         """Return the newest record for each of these `about` values that has one."""

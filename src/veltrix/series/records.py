@@ -26,6 +26,7 @@ from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import SERIES, is_id
 from veltrix.encoding.change_webhooks import ChangeKind
 from veltrix.encoding.wire import encode_spec
+from veltrix.formatting.formats import local_day
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecordCache
@@ -143,6 +144,11 @@ class Series(msgspec.Struct):
         """
         return datetime.fromisoformat(self.template["starts_at"]) - datetime.fromisoformat(self.model)
 
+    @property
+    def events(self) -> list[str]:
+        """The ids of the occurrences' events, and of the event that sells passes."""
+        return [event for event in (*(date.event for date in self.dates), self.card) if event]
+
     def ticket_name(self, key: str) -> Text | None:
         """Return a ticket type's title, or None if the type is unknown, or is the only one and needs no
         name.
@@ -212,16 +218,23 @@ class SeriesStore:
         """All series of an organizer, the newest first."""
         return await self.records.page(organizer, limits.SERIES_PER_ORGANIZER_MAX)
 
+    async def list_recent(self, organizer: str) -> Sequence[Record[Series]]:
+        """The series with an occurrence that is upcoming or still in calendar feeds, the newest first."""
+        oldest_day = local_day(
+            self._ports.clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS, "UTC"
+        ).isoformat()
+        return await self.records.load_current(
+            organizer, lambda series: any(date.starts >= oldest_day for date in series.value.dates)
+        )
+
+    async def events_of(self, organizer: str, series_id: str) -> list[str]:
+        record = await self.records.get(organizer, series_id) if is_id(SERIES, series_id) else None
+        return record.value.events if record else []
+
     async def series_ids_by_event(self, organizer: str) -> dict[str, str]:
-        """Map the id of each occurrence's event, and of each event that sells passes, to its series' id."""
-        records = await self.list_all(organizer)
-        series_ids = {
-            occurrence.event: record.id
-            for record in records
-            for occurrence in record.value.dates
-            if occurrence.event
+        return {
+            event: record.id for record in await self.list_all(organizer) for event in record.value.events
         }
-        return series_ids | {record.value.card: record.id for record in records if record.value.card}
 
     async def course_events(self, event: Event, *, limit: int = 0) -> Mapping[str, Event]:
         """Return the events of this event's course by id, at most the earliest `limit` (0 for all).

@@ -1,4 +1,4 @@
-"""What may grow with the past, and why."""
+"""What may grow with the past, and why. A reason that begins with "Avoidable" describes a known fault."""
 
 from typing import NamedTuple
 
@@ -25,3 +25,19 @@ EXCEPTIONS = {
     "task notification/planner": Growth(STEPS, "An erasure indexes the notices since the previous erasure."),
 }
 """By route, by task, or by a part of a statement that several of them run."""
+
+_ALL_SERIES = Growth(ROWS, "It lists or counts all series, of which an organizer has at most 1,000.")
+_STANDALONE = Growth(ROWS, "Avoidable: only the records of all series tell which events are in none.")
+
+SERIES_EXCEPTIONS = {
+    "GET /v1/series": _ALL_SERIES,
+    "POST /v1/series": _ALL_SERIES,
+    "GET /console/team/new": _ALL_SERIES,
+    "GET /console/team/{member}": _ALL_SERIES,
+    "GET /console": _STANDALONE,
+    "GET /console/events/{event}": _STANDALONE,
+    "GET /console/events/{event}/plan": _STANDALONE,
+    "GET /console/website": _STANDALONE,
+    "GET /console/website/code/{offer}": _STANDALONE,
+}
+"""What may also grow with the number of past series."""

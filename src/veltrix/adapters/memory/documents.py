@@ -6,7 +6,7 @@ all documents on that subject can be found or erased. A `due_ms` or `expires_ms`
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from veltrix.ports.documents import Document, Selection
@@ -18,6 +18,7 @@ class MemoryDocuments:
 
     def __init__(self) -> None:
         self._documents: dict[tuple[str, str, str], Document] = {}
+        self._archived = set[Document]()
         self._closed = False
 
     async def add(self, documents: Sequence[Document]) -> list[bool]:
@@ -44,6 +45,11 @@ class MemoryDocuments:
         )
         return True
 
+    async def archive(self, organizer: str, kind: str, versions: Mapping[str, int]) -> None:
+        for document, version in versions.items():
+            if (stored := await self.document(organizer, kind, document)) and stored.version == version:
+                self._archived.add(stored)
+
     async def document(self, organizer: str, kind: str, document: str) -> Document | None:
         self._check_open()
         return self._documents.get((organizer, kind, document))
@@ -56,6 +62,7 @@ class MemoryDocuments:
             if (document.organizer, document.kind) == (selection.organizer, selection.kind)
             and selection.event in ("", document.event)
             and selection.about in ("", document.about)
+            and (selection.with_archived or document not in self._archived)
             and (selection.before is None or (document.created_ms, document.id) < selection.before)
         ]
         return sorted(matches, key=lambda document: (document.created_ms, document.id), reverse=True)[:limit]
@@ -113,7 +120,7 @@ class MemoryDocuments:
 
     def _delete(self, keys: list[tuple[str, str, str]]) -> int:
         for key in keys:
-            del self._documents[key]
+            self._archived.discard(self._documents.pop(key))
         return len(keys)
 
     def _check_open(self) -> None:

@@ -6,7 +6,7 @@ when a worker should process the document, and `expires_ms` when it is deleted; 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import chain
 from typing import Any, Final
 
@@ -19,6 +19,10 @@ _SELECT: Final = f"SELECT {_COLUMNS} FROM registration.documents"
 _CHANGE: Final = """
 UPDATE registration.documents SET content = $1, due_ms = $2, expires_ms = $3, version = version + 1
 WHERE organizer = $4 AND kind = $5 AND id = $6 AND version = $7 RETURNING id
+"""
+_ARCHIVE: Final = """
+UPDATE registration.documents SET archived_version = version
+WHERE organizer = $1 AND kind = $2 AND version = $3 AND id IN {}
 """
 _LATEST: Final = f"""
 WITH wanted (thing) AS (VALUES {{wanted}})
@@ -66,6 +70,12 @@ class SqlDocuments:
         )
         return bool(changed)
 
+    async def archive(self, organizer: str, kind: str, versions: Mapping[str, int]) -> None:
+        for version in set(versions.values()):
+            ids = [document for document in versions if versions[document] == version]
+            statement = _ARCHIVE.format(placeholders(len(ids), after=3))
+            await self._tables.write(statement, organizer, kind, version, *ids)
+
     async def document(self, organizer: str, kind: str, document: str) -> Document | None:
         where = "organizer = $1 AND kind = $2 AND id = $3"
         matches = await self._read(f"{_SELECT} WHERE {where}", organizer, kind, document)
@@ -78,6 +88,8 @@ class SqlDocuments:
             if value:
                 values.append(value)
                 query += f" AND {column} = ${len(values)} AND {column} <> ''"
+        if not selection.with_archived:
+            query += " AND archived_version <> version"
         if selection.before is not None:
             values += selection.before
             query += f" AND (created_ms, id) < (${len(values) - 1}, ${len(values)})"

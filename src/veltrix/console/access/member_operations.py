@@ -285,9 +285,8 @@ class MemberHandlers:
 
     async def _check_events(self, organizer: str, events: list[str]) -> None:
         """Raise `Problem` unless all events and series belong to the organizer."""
-        series_ids = set((await self._series_reader.series_ids_by_event(organizer)).values())
         for event_id in events:
-            if event_id in series_ids:
+            if await self._series_reader.events_of(organizer, event_id):
                 continue
             if (await self._event_cache.find(event_id)).event.organizer != organizer:
                 raise Problem("unknown_event")

@@ -267,8 +267,11 @@ class SignIns:
         series_ids = {event_id for event_id in member.events if event_id.startswith(SERIES)}
         if not series_ids or self._series_reader is None:
             return member
-        series_by_event = await self._series_reader.series_ids_by_event(member.organizer)
-        occurrences = [event for event, series_id in series_by_event.items() if series_id in series_ids]
+        occurrences = [
+            event
+            for series in sorted(series_ids)
+            for event in await self._series_reader.events_of(member.organizer, series)
+        ]
         return replace(member, events=tuple(dict.fromkeys((*member.events, *occurrences))))
 
     async def grant_occurrence_access(self, organizer: str, series: str, events: Sequence[str]) -> None:

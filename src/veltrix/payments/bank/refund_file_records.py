@@ -5,7 +5,7 @@ Release 0.7.0 reads these records too, and ignores the fields that it does not k
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Container, Iterable
+from collections.abc import AsyncIterator, Iterable
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -17,6 +17,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.ports.documents import Documents
+from veltrix.ports.paging import rows_of
 from veltrix.ports.system import Entropy
 from veltrix.records.personal import PersonalRecords, Transform
 from veltrix.records.refund_accounts import EncryptedAccount
@@ -115,17 +116,19 @@ class RefundFileStore:
         record = await self.records.get(event.organizer, file)
         return record if record is not None and record.document.event == event.id else None
 
-    def pending_files(self, organizer: str, event: str = "") -> AsyncIterator[Record[RefundFile]]:
-        """Yield the files that are neither sent nor discarded."""
-        return self.files(organizer, (FileState.OPEN, FileState.SENDING), event)
+    async def pending_files(self, organizer: str, event: str = "") -> list[Record[RefundFile]]:
+        """Return the files that are neither sent nor discarded, newest first."""
+        pending = FileState.OPEN, FileState.SENDING
+        return await self.records.load_current(
+            organizer, lambda file: file.value.state in pending, event=event
+        )
 
-    async def files(
-        self, organizer: str, states: Container[FileState], event: str = ""
-    ) -> AsyncIterator[Record[RefundFile]]:
-        """Yield the files in these states, newest first."""
-        async for record in self.records.scan(organizer, event=event):
-            if record.value.state in states:
-                yield record
+    async def created_since(self, organizer: str, since_ms: int) -> AsyncIterator[Record[RefundFile]]:
+        """Yield the files in any state, newest first."""
+        async for record in rows_of(self.records.pages(organizer, size=limits.REFUND_FILES_PER_READ)):
+            if record.document.created_ms < since_ms:
+                return
+            yield record
 
     async def pending_entries(self, occurrences: Iterable[BookedOccurrence]) -> dict[str, list[PendingEntry]]:
         """Return the pending entries of these registrations, by registration id.
@@ -141,7 +144,7 @@ class RefundFileStore:
         for organizer, event_id in sorted(scopes):
             if event_id and (organizer, "") in scopes:
                 continue
-            async for record in self.pending_files(organizer, event_id):
+            for record in await self.pending_files(organizer, event_id):
                 for entry in record.value.entries:
                     if entry.registration in entries:
                         entries[entry.registration].append(PendingEntry(record, entry))

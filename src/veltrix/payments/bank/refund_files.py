@@ -202,7 +202,7 @@ class RefundFiles:
     async def schedule_unreserved_files(self) -> None:
         """Schedule the files with unreserved entries, because new rules may be able to reserve them."""
         for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
-            async for record in self._store.pending_files(organizer):
+            for record in await self._store.pending_files(organizer):
                 if not all(entry.reserved for entry in record.value.entries):
                     async with self._lock(organizer):
                         latest = await self._reload(record)

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from datetime import datetime
 from typing import NamedTuple
 
 from veltrix.domain import limits
@@ -45,7 +46,9 @@ class ReturnedRefunds:
         self._accounts = accounts
         self._files = files
 
-    async def recognize(self, scope: EventScope, plans: Sequence[Plan], questions: QuestionIndex) -> None:
+    async def recognize(
+        self, scope: EventScope, plans: Sequence[Plan], questions: QuestionIndex, now_ms: int
+    ) -> None:
         """Set `plan.refund` for each payment that has the amount and the payment reference of a sent refund.
 
         A payment without a known reference is matched by amount and IBAN. Each refund is matched only once.
@@ -59,8 +62,14 @@ class ReturnedRefunds:
             for plan in plans
             if plan.payment.currency == SEPA_CURRENCY and not plan.is_partial and not plan.may_be_duplicate
         ]
+        days = {plan.payment.day for plan in plans} - {""}
+        first_ms = min(
+            [now_ms, *(round(datetime.fromisoformat(f"{day}T00:00Z").timestamp() * 1000) for day in days)]
+        )
         index = await self._index_sent_transfers(
-            scope.organizer, {plan.payment.amount_minor for plan in plans}
+            scope.organizer,
+            {plan.payment.amount_minor for plan in plans},
+            first_ms - limits.RETURNED_REFUND_DAYS * limits.DAY_MS,
         )
         # Payments with a recognized reference go first, because a match by account is less certain.
         for plan in sorted(plans, key=lambda plan: not plan.matches):
@@ -89,11 +98,12 @@ class ReturnedRefunds:
         await self._files.mark_returned(record, refund.transfer)
 
     async def _index_sent_transfers(
-        self, organizer: str, amounts: set[int]
+        self, organizer: str, amounts: set[int], since_ms: int
     ) -> dict[tuple[int, str], list[_Transfer]]:
         """Index the sent transfers by (amount, registration) and (amount, IBAN), oldest first."""
         index = defaultdict[tuple[int, str], list[_Transfer]](list)
-        for record in reversed([file async for file in self._store.files(organizer, (FileState.SENT,))]):
+        files = self._store.created_since(organizer, since_ms)
+        for record in reversed([file async for file in files if file.value.state is FileState.SENT]):
             transfers = [
                 (number, entries, amount_minor)
                 for number, entries in enumerate(record.value.transfers(), 1)

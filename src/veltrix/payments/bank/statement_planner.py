@@ -106,7 +106,9 @@ class StatementPlanner:
         await run_concurrently(check_earlier_imports, plans_with_action(Action.RECORD, plans))
         _flag_possible_duplicates(plans, history)
         # An incoming payment may be a refund that the recipient's bank has sent back.
-        await self._returned.recognize(scope, plans_with_action(Action.RECORD, plans), questions)
+        await self._returned.recognize(
+            scope, plans_with_action(Action.RECORD, plans), questions, self._clock.now_ms()
+        )
         currencies = {scope.currency, *(terms.currency for terms in scope.events_in_scope().values())}
         for plan in plans_with_action(Action.RECORD, plans):
             _classify(plan, scope, currencies)

@@ -72,7 +72,7 @@ class UnconfirmedRefunds:
         registrations = set[str]()
         async for page in _refundable_registrations(self._queries, event):
             registrations.update(registration for registration, _ in await self.payments(page))
-        async for file in self._files.pending_files(event.organizer, event.id):
+        for file in await self._files.pending_files(event.organizer, event.id):
             if await self.is_file_unconfirmed(file):
                 # A transfer that refunds several registrations is shown under one of them, `listed`.
                 registrations.update(entry.listed or entry.registration for entry in file.value.entries)

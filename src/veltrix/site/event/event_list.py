@@ -108,14 +108,14 @@ class PublicEventListPages:
         )
         load_for_feed = partial(self._load_standalone_events, past_days=limits.LISTED_PAST_DAYS)
         self._feed_events = FallbackCache(load_for_feed, clock, fresh_s, size)
-        self._all_series = FallbackCache(series.store.list_all, clock, fresh_s, size)
+        self._recent_series = FallbackCache(series.store.list_recent, clock, fresh_s, size)
         self._organizers = FallbackCache(queries.organizers, clock, fresh_s, max_entries=1)
 
     async def preload(self, organizer: str, open_events: Sequence[EventView]) -> None:
         """Fill the caches, so that the lists can show these events during a database outage."""
         standalone = [view for view in open_events if view.event.spec.series is None]
         self._standalone_events.set_fallback(organizer, standalone)
-        for record in await self._all_series.latest(organizer):
+        for record in await self._recent_series.latest(organizer):
             if record.value.open and record.value.slug:
                 await self.series.store.slugs.find(organizer, record.value.slug)
         await self._websites.find(organizer)
@@ -234,7 +234,7 @@ class PublicEventListPages:
             return await self._single_event_calendar(request, organizer)
         views = await self._without_unlisted(organizer, await self._feed_events.get(organizer))
         unlisted = (await self._websites.find(organizer)).unlisted
-        for record in await self.series.store.list_all(organizer):
+        for record in await self.series.store.list_recent(organizer):
             if record.id not in unlisted:
                 views += await self.series.feed_occurrences(organizer, record.id)
         if not views:
@@ -302,7 +302,7 @@ class PublicEventListPages:
         language = self._pages.language(request)
         now_ms = self._clock.now_ms()
         rows = []
-        for record in await self._all_series.latest(organizer):
+        for record in await self._recent_series.latest(organizer):
             upcoming = [
                 occurrence
                 for occurrence in public_occurrences(record.value, now_ms)
@@ -328,13 +328,22 @@ class PublicEventListPages:
             raise Problem("unknown_event")
 
     async def _load_standalone_events(self, organizer: str, past_days: int = 0) -> Sequence[EventView]:
+        store = self.series.store
         query = EventQuery(
             organizer,
             _PUBLIC_STATUSES,
             ends_after_ms=self._clock.now_ms() - past_days * limits.DAY_MS,
-            excluded_ids=await self.series.store.series_ids_by_event(organizer),
+            excluded_ids={
+                event for record in await store.list_recent(organizer) for event in record.value.events
+            },
         )
-        return [view async for view in find_events(self._queries, query)]
+        # An event can outlast its series, as the sale of passes does.
+        return [
+            view
+            async for view in find_events(self._queries, query)
+            if not (series := view.event.spec.series)
+            or view.event.id not in await store.events_of(organizer, series.id)
+        ]
 
     async def _load_has_public_events(self, organizer: str) -> bool:
         return bool(await self._queries.events(EventQuery(organizer, _PUBLIC_STATUSES), "", 1))

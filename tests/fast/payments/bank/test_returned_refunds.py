@@ -12,6 +12,7 @@ from tests.support.payments.questions import StatementImporter
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
+from tests.support.series.series import advance_clock_to
 from tests.support.site.passing_on import transfer_harness
 
 
@@ -131,3 +132,14 @@ async def test_the_mail_about_a_returned_refund_asks_for_an_account():
         text = (await mail_harness.mails())["ada"]
         assert "Please enter an account" in text
         assert "do not need to do anything" not in text
+
+
+@pytest.mark.parametrize(
+    ("day", "result"), [("2029-02-03", "returned_refund"), ("2031-02-03", "no_reference")]
+)
+async def test_an_old_refund_is_returned_only_by_a_statement_of_its_time(day, result):
+    async with running_platform() as platform:
+        advance_clock_to(platform, "2029-02-01T12:00")
+        await send_refund(platform)
+        advance_clock_to(platform, "2031-02-04T12:00")
+        assert await StatementImporter(platform).results(credit(day=day)) == [result]

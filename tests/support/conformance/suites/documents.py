@@ -124,3 +124,17 @@ async def test_closed_document_store_raises_unavailable(documents):
     ):
         with pytest.raises(Unavailable):
             await call
+
+
+async def test_an_archived_document_is_skipped_on_request_until_it_changes(filled_store):
+    async def unarchived(organizer="acme", kind="note"):
+        selection = Selection(organizer, kind, with_archived=False)
+        return [document.id for document in await filled_store.documents(selection, limit=9)]
+
+    assert await filled_store.change(SECOND_NOTE)
+    await filled_store.archive("acme", "note", {"n1": 1, "n2": 1, "missing": 3})
+    assert await unarchived() == ["n3", "n2"], "n2 has changed since it was read"
+    assert await unarchived("other") == await unarchived(kind="job") == ["n1"]
+    assert FIRST_NOTE in await filled_store.documents(Selection("acme", "note"), limit=9)
+    assert await filled_store.change(FIRST_NOTE)
+    assert await unarchived() == ["n3", "n2", "n1"]

@@ -52,6 +52,7 @@ CREATE TABLE registration.documents (
     expires_ms bigint NOT NULL,
     version bigint NOT NULL,
     content bytea NOT NULL,
+    archived_version bigint NOT NULL DEFAULT 0,
     PRIMARY KEY (organizer, kind, id)
 );
 CREATE INDEX documents_by_time ON registration.documents (organizer, kind, created_ms, id);
