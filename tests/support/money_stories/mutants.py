@@ -91,7 +91,7 @@ MUTANTS = (
     MoneyMutant(
         "the books forget what was open before their month",
         Law.REPLAY,
-        1,
+        31,
         Patch(
             "veltrix.invoices.accounting_sources",
             "MonthFilter(organizer)) if event}",

@@ -243,6 +243,7 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
             await _play_step(player, story, action, choose)
             if story.violations:
                 return story
+        unsettled_books = await _books_violations(transport)
         player.narrate("-- The organizer settles everything.")
         await money_steps.settle_everything(player, keep=seed % 2 == 0)
         story.violations = await _check(player)
@@ -252,10 +253,7 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
                 Violation(Law.ROWS, "the stored rows differ", difference)
                 for difference in await transport.row_differences()
             ]
-            story.violations += [
-                Violation(Law.REPLAY, "the books differ", difference)
-                for difference in await transport.books_differences()
-            ]
+        story.violations += unsettled_books + await _books_violations(transport)
     except UnreadableError as error:
         story.violations.append(Violation(Law.READABLE, "a key is lost", str(error)))
     except ServerError as error:
@@ -310,6 +308,11 @@ async def _play_step(player: Player, story: Story, action: Action, choose: Choos
     if player.snapshot is before:  # otherwise the step has ended by observing
         await player.refresh_snapshot()
     story.violations = [*violations, *await _check(player)]
+
+
+async def _books_violations(transport: Transport) -> list[Violation]:
+    differences = await transport.books_differences() if isinstance(transport, InProcessTransport) else []
+    return [Violation(Law.REPLAY, "the books differ", difference) for difference in differences]
 
 
 async def _check(player: Player) -> list[Violation]:
