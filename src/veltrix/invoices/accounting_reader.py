@@ -116,8 +116,7 @@ class BooksReader:
             await self._reconciler.correct_now(organizer)
         journal_position = await self._journal.catch_up()
         sources = await self._sources.load(organizer, month, closed_months, journal_position, give_way)
-        events = sources.events
-        titles = {event.id: event.spec.title for event in events.values()}
+        titles = {event.id: event.spec.title for event in sources.events.values()}
         report = MonthlyReport(
             month,
             closed_months,
@@ -129,7 +128,7 @@ class BooksReader:
             report.add_fact(rows)
             if count % limits.JOURNAL_PAGE_ROWS == 0:
                 await give_way()
-        month_cash_lines = cash_lines(await self._with_details(report.cash_entries, events, give_way))
+        month_cash_lines = cash_lines(await self._with_details(report.cash_entries, sources.events, give_way))
         provider_balance = ProviderBalance(
             month,
             is_read_by_account,

@@ -125,13 +125,15 @@ async def test_payers_order_page_shows_the_rebooked_date(way):
             assert "18 March 2031" not in page
 
 
-async def test_credit_note_mail_links_to_the_rebooked_registration():
+@pytest.mark.parametrize(("refund_percent", "subject"), [(50, "Your invoice"), (100, "Your credit note")])
+async def test_credit_note_mail_links_to_the_rebooked_registration(refund_percent, subject):
     """Documents 1 to 3 are the invoice, its credit note and the invoice for the new date.
 
-    Document 4 follows the cancellation.
+    Document 4 follows the cancellation, together with an invoice if a fee is kept.
     """
     async with transfer_harness() as harness:
-        _, (harness.event, other_date, *_) = await create_rebookable_series(harness.platform, **EVENT)
+        event = EVENT | {"refund_steps": [{"hours": 24, "percent": refund_percent}]}
+        _, (harness.event, other_date, *_) = await create_rebookable_series(harness.platform, **event)
         registration, link = await harness.register("std")
         await harness.pay(registration, 4000)
         rebooked_link = link_in(
@@ -144,9 +146,9 @@ async def test_credit_note_mail_links_to_the_rebooked_registration():
         assert link_in(mail) == rebooked_link
         assert "18 March" not in mail
         sent = [parse_mail(mail.content) for mail in harness.mailbox.sent.values()]
-        for number, subject in ((3, "Your invoice: "), (4, "Your credit note: ")):
-            with_document = next(mail for mail in sent if f"/invoices/{number}/" in mail.text)
-            assert with_document.message["subject"].startswith(subject)
+        assert {mail.message["subject"] for mail in sent if "/invoices/4/" in mail.text} == {
+            f"{subject}: Party"
+        }
         assert "/invoices/4/" in (await harness.platform.public.get(f"/r/{rebooked_link}/invoice")).text
 
 

@@ -395,10 +395,7 @@ def _variant(
         kind, registration.status, is_attendee, locale, today_ms, is_donation=registration.is_donation
     )
     if kind is NoticeKind.INVOICE:
-        variant = variant._replace(
-            is_multi_date_invoice=_covers_other_occurrences(registration, files),
-            is_credit_note={invoice.cancels for invoice in mailed_invoices(data)} == {True},
-        )
+        variant = _with_documents(variant, data, files)
     if data.previous_holder is not None:  # the recipient has transferred the tickets to somebody else
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
@@ -448,6 +445,13 @@ def _variant(
         version = (data.fact.event_after or data.event).version
         variant = variant._replace(moved_from=_moved_from(data.fact), changed_version=version)
     return _with_day(variant, data) if data.event.spec.days else variant
+
+
+def _with_documents(variant: Variant, data: NoticeData, files: Sequence[Attachment]) -> Variant:
+    return variant._replace(
+        is_multi_date_invoice=_covers_other_occurrences(data.registration, files),
+        is_credit_note={invoice.cancels for invoice in mailed_invoices(data)} == {True},
+    )
 
 
 def _with_day(variant: Variant, data: NoticeData) -> Variant:
