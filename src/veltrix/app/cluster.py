@@ -102,7 +102,8 @@ class RunningProcess:
 
 
 class _Service(Protocol):
-    async def start(self) -> None: ...
+    async def start(self) -> None:
+        """Start the service. A start that fails because an engine is unavailable can be repeated."""
 
     async def stop(self) -> None: ...
 
@@ -155,6 +156,12 @@ async def _open_reply_slot(setup: EngineSetup, coordinator: EtcdCoordinator) -> 
     return replies
 
 
+async def _check_erasures(setup: EngineSetup, ledger: PostgresLedger, vault: PostgresVault) -> None:
+    await setup.startup_wait.get(
+        "PostgreSQL", lambda: require_erased_keys_destroyed(ledger, vault, setup.config.log.partitions)
+    )
+
+
 async def _build_registration(setup: EngineSetup, port: int, connections: Connections) -> _Process:
     config, metrics, stack = setup.config, setup.metrics, setup.stack
     signer, coordinator = shared_signer(config), await setup.coordinator(await setup.etcd())
@@ -163,7 +170,7 @@ async def _build_registration(setup: EngineSetup, port: int, connections: Connec
     replies = await _open_reply_slot(setup, coordinator)
     postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
     ledger, keys, tables = PostgresLedger(postgres), PostgresVault(vault), PostgresTables(postgres)
-    await require_erased_keys_destroyed(ledger, keys, log.identity.partitions)
+    await _check_erasures(setup, ledger, keys)
     log_check = LogCheck(log, ledger, feed, kafka)
     await log_check.check()
     engines = EngineChecks({"ledger": postgres.probe, "log": kafka.check, "etcd": coordinator.check})
@@ -295,7 +302,7 @@ async def _build_notification(setup: EngineSetup) -> _Process:
     feed = await setup.feed(listen=True)
     postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
     ledger, keys = PostgresLedger(postgres), PostgresVault(vault)
-    await require_erased_keys_destroyed(ledger, keys, setup.config.log.partitions)
+    await _check_erasures(setup, ledger, keys)
     channel = mail_transport_of(setup.config)
     notices = PostgresNotices(postgres, lambda: setup.clock.ledger_ahead_s)
     setup.stack.push_async_callback(channel.close)
@@ -304,7 +311,9 @@ async def _build_notification(setup: EngineSetup) -> _Process:
     attachments = InvoiceAttachments(keys, documents, brandings, signer, setup.entropy, Processes(1))
     setup.stack.push_async_callback(attachments.close)
     accounts = MailAccountStore(documents, signer, setup.entropy, setup.clock)
-    await announce_transport(notices, notices, setup.config.notification.channel)
+    await setup.startup_wait.get(
+        "PostgreSQL", lambda: announce_transport(notices, notices, setup.config.notification.channel)
+    )
     service = NotificationService(
         notices=notices,
         queries=ledger,
@@ -427,7 +436,7 @@ async def run(
                 )
             )
             operations.set_status(_status(State.STARTING, process, setup))
-            await process.service.start()
+            await setup.startup_wait.get("PostgreSQL or Kafka", process.service.start)
             background = [
                 asyncio.ensure_future(run_task()) for run_task in (*process.background, setup.clock_jumps.run)
             ]

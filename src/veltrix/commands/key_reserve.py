@@ -42,7 +42,8 @@ class KeyReserve:
 
     async def start(self) -> None:
         """Fetch the first block, then keep refilling in the background."""
-        self._keys.extend(await self._vault.reserve(self._block_size))
+        if not self._keys:  # a start may be repeated
+            self._keys.extend(await self._vault.reserve(self._block_size))
         self._refill()
 
     async def stop(self) -> None:

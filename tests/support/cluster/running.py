@@ -142,9 +142,9 @@ class Cluster:
         self.superuser = postgres.superuser
         self._database = f"postgresql://{postgres.superuser}@{postgres.host}:{postgres.port}/{name}"
 
-    def connect(self) -> asyncpg.Pool:
-        """Return a connection pool for the main database, to be used with `async with`."""
-        return asyncpg.create_pool(self._database, min_size=1, max_size=3)
+    def connect(self, *, vault: bool = False) -> asyncpg.Pool:
+        """Return a connection pool for the main database or the vault, to be used with `async with`."""
+        return asyncpg.create_pool(self._database + ("_vault" if vault else ""), min_size=1, max_size=3)
 
     async def run(self, *arguments: str, **changes: str) -> tuple[int, str, str]:
         """Run `veltrix ARGUMENTS` and return its exit code, stdout and stderr."""

@@ -19,6 +19,7 @@ from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.running import (
     PARTITIONS,
     Cluster,
+    Process,
     assert_audit_passes,
     open_event,
     register,
@@ -214,3 +215,27 @@ async def test_process_exits_with_a_remedy_when_engines_stay_unreachable(
     assert '"message":"waiting_for_engine","engine":"etcd"' in err
     assert "operations.start_wait" in err
     assert "Traceback" not in err + out
+
+
+async def test_process_waits_for_a_database_that_stops_answering_during_its_start(cluster):
+    """A locked table makes one step of the start time out, after the process has connected."""
+    steps = [
+        ("registration", False, "ledger.partitions"),
+        ("registration", True, "vault.keys"),
+        ("notification", False, "ledger.partitions"),
+        ("notification", False, "notification.targets"),
+    ]
+    for kind, in_vault, table in steps:
+        process = Process(cluster, kind)
+        cluster.processes.append(process)
+
+        def waits_or_ended(process=process):
+            return process.running.done() or any("waiting_for_engine" in line for line in process.tail)
+
+        async with cluster.connect(vault=in_vault) as pool, pool.acquire() as holder, holder.transaction():
+            await holder.execute(f"LOCK TABLE {table}")
+            await process.spawn()
+            await until(waits_or_ended, f"{kind} to reach {table}")
+            assert not process.running.done(), process.tail
+        await process.running
+        assert await process.end() == 0
