@@ -4,6 +4,7 @@ import asyncio
 import io
 import re
 import time
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -34,7 +35,7 @@ class MadeUpCluster:
 
     kafka_failover_s: float = 2.0
     result_in_outage: Result = Result.TICKET
-    findings: tuple = ()
+    findings: Iterable[Finding] = ()
     audit: str = "PASS"
 
     def __post_init__(self):
@@ -70,7 +71,7 @@ class MadeUpCluster:
                 visits.append(visit)
                 group.create_task(self.serve(visit))
                 await asyncio.sleep(1)
-        return SimpleNamespace(visits=visits, orders=SimpleNamespace(findings=self.findings))
+        return SimpleNamespace(visits=visits, orders=SimpleNamespace(findings=tuple(self.findings)))
 
     async def serve(self, visit):
         outage_s = max(0, self.recovers_s - time.monotonic())
@@ -128,6 +129,11 @@ async def test_recovery_that_never_comes_ends_the_faults_and_fails(play):
 async def test_error_page_or_broken_guarantee_fails(play, tmp_path, behaviour, reason):
     assert (await play(**behaviour)).verdict.startswith("FAIL")
     assert reason in (tmp_path / "report.html").read_text()
+
+
+async def test_order_that_is_lost_during_the_warm_up_fails(play):
+    recording = await play(findings=iter([Finding.of("lost", ["reg_1"])]))  # only the first sale has it
+    assert recording.verdict == "FAIL: 1 lost, such as: reg_1"
 
 
 async def test_report_loads_nothing_and_marks_each_fault_before_its_new_leader(play, tmp_path):

@@ -28,7 +28,7 @@ from veltrix.server.service import RegistrationService
 _RATE_LIMIT = RateLimit(total=100, endpoint=25)
 _SETTINGS = Settings(key_block=300, keys_reserved_low=300, provider_rates={"stripe": _RATE_LIMIT})
 _BUYERS_PER_S = 1.5
-"""The rate of payers in `make rehearse`."""
+"""The rate of payers in `veltrix cluster rehearse --rate 24`."""
 _SHARE_IN_LONG_OUTAGE = 0.05
 """The share of the load that arrives in the middle of a long outage, as in a rehearsal."""
 _FULL_LOAD_S = 12

@@ -56,12 +56,7 @@ class Sale:
             await _wait_for("the last buyers", lambda: all(visit.result for visit in recording.visits))
             recording.phases[-1].until_s = time.monotonic()
             recording.announce("Checking every order and mail")
-            report = await selling
-            recording.failures += [
-                f"{finding.breaches} {finding.check}, such as: {finding.examples[0]}"
-                for finding in report.orders.findings
-                if finding.breaches
-            ]
+            self._record_findings(await selling)
         except ClusterError as error:
             recording.failures.append(str(error))
         finally:
@@ -88,7 +83,16 @@ class Sale:
         return self._is_open
 
     async def _trial(self, rate_per_s: float) -> float:
-        return longest_wait_s((await self.sell(rate_per_s, _TRIAL_S)).visits)
+        report = await self.sell(rate_per_s, _TRIAL_S)
+        self._record_findings(report)
+        return longest_wait_s(report.visits)
+
+    def _record_findings(self, report: BrowserReport) -> None:
+        self._recording.failures += [
+            f"{finding.breaches} {finding.check}, such as: {finding.examples[0]}"
+            for finding in report.orders.findings
+            if finding.breaches
+        ]
 
     async def _play_phases(self) -> None:
         recording = self._recording
