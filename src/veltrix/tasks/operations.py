@@ -154,22 +154,24 @@ class TaskOperations:
         found = await self.people.texts.search(key.organizer, events, text, limits.SEARCH_ALL_S)
         inviting_events = await self.invitations.inviting_events(key.organizer)
         deadline_s = monotonic_s() + limits.SEARCH_ALL_S
+        sort_keys = {}
         for event_id in events:
             ids, is_complete = found.get(event_id, ([], False))
             is_of_interest = ids or not is_complete or event_id in inviting_events
             if not is_of_interest or not (view := await self.ports.queries.event(event_id)):
                 continue
             event = view.event
+            sort_keys[event_id] = f"{event.spec.starts_local} {event_id}"
             is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= limits.SEARCH_ALL_EVENTS
             # The limits do not apply to the first event, so that the search always advances.
             if not is_complete or (is_limit_reached and event_id != events[0]):
-                position = f"{event.spec.starts_local} {event_id}"  # as processes of 1.0.0 expect it
-                result.next_cursor = encode_cursor("search", key.organizer, position)
+                result.next_cursor = encode_cursor("search", key.organizer, sort_keys[event_id])
                 break
             invited = await self._matching_invitations(event, text) if event_id in inviting_events else []
             if (orders := await self._orders(ids[: limits.SEARCH_ALL_ORDERS])) or invited:
                 label = event_label(event, self._formatter(request))
                 result.events.append(FoundInEvent(event_id, label, len(ids), orders, invited))
+        result.events.sort(key=lambda matches: sort_keys[matches.event], reverse=True)
         return result
 
     async def _remaining_events(self, key: ApiKey, cursor: str) -> list[str]:

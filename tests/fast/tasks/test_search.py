@@ -29,6 +29,15 @@ async def test_console_search_finds_own_orders_by_name_or_payment_reference():
         assert (await other_organizer.get(f"/v1/search?q={'a' * 201}")).is_client_error
 
 
+async def test_of_simultaneous_events_the_newest_is_listed_first():
+    async with running_console() as (platform, _, _):
+        events = [await platform.open_event() for _ in range(3)]
+        for event in events:
+            await platform.register(event)
+        matches = (await platform.organizer.get("/v1/search?q=ada")).json()["events"]
+        assert [match["event"] for match in matches] == sorted(events, reverse=True)
+
+
 async def test_timed_out_search_resumes_from_its_cursor(monkeypatch):
     """The negative time budget makes every request time out as early as possible."""
     monkeypatch.setattr(limits, "SEARCH_ALL_S", -1)
