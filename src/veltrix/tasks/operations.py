@@ -154,7 +154,7 @@ class TaskOperations:
         found = await self.people.texts.search(key.organizer, events, text, limits.SEARCH_ALL_S)
         inviting_events = await self.invitations.inviting_events(key.organizer)
         deadline_s = monotonic_s() + limits.SEARCH_ALL_S
-        sort_keys = {}
+        sort_keys: dict[str, str] = {}
         for event_id in events:
             ids, is_complete = found.get(event_id, ([], False))
             is_of_interest = ids or not is_complete or event_id in inviting_events
