@@ -24,8 +24,9 @@ from veltrix.observability.metrics import Metrics
 from veltrix.ports.errors import Unavailable
 
 # Many requests make millions of short-lived objects and few cycles: collect rarely, and exclude the objects
-# that exist before the first request.
-_GC_THRESHOLD: Final = (50_000, 20, 100)
+# that exist before the first request. The middle generation stays small, because its collection pauses a
+# process that has just loaded a large event.
+_GC_THRESHOLD: Final = (50_000, 4, 400)
 _SHUTDOWN_S: Final = 10
 _STARTED_POLL_S: Final = 0.005
 # Headers that browsers do not allow by default (Fetch, CORS protocol).

@@ -163,6 +163,10 @@ class EventState:
         return Counters(self.code_uses)
 
     @property
+    def is_slow_to_load(self) -> bool:
+        return len(self.registrations) >= limits.LARGE_EVENT_TICKETS
+
+    @property
     def taken_seats(self) -> Collection[str]:
         return () if self.occupancy is None else self.occupancy.taken
 
@@ -221,13 +225,10 @@ class EventState:
 
     def load_waitlisted(self, registrations: list[Registration]) -> None:
         """Add the ledger's waitlisted registrations, of which there may be very many."""
-        by_kinds: dict[tuple[str, ...], list[tuple[int, str]]] = {}
         for registration in registrations:
             self.registrations[registration.id] = registration
             kinds = tuple([ticket.kind for ticket in registration.seats if ticket.has_place])
-            by_kinds.setdefault(kinds, []).append((registration.arrival, registration.id))
-        for kinds, arrivals in by_kinds.items():
-            self.waiting.add_many(self.need_of(kinds), arrivals)
+            self.waiting.add(registration.id, registration.arrival, self.need_of(kinds))
 
     def load_waiting_addons(self, registrations: list[Registration]) -> None:
         """Add the ledger's registrations that have a seat and wait for add-ons."""

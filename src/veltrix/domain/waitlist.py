@@ -70,16 +70,6 @@ class WaitlistQueue:
         self._addons[self._needs[key]] -= 1
         self.remove(key, arrival)
 
-    def add_many(self, need: PoolDemand, arrivals: list[tuple[int, str]]) -> None:
-        """Add many parties with the same need, given as (arrival, registration)."""
-        self.parties += len(arrivals)
-        self._needs.update({registration: need for _, registration in arrivals})
-        queue = self._by_need.setdefault(need, [])
-        queue += arrivals
-        queue.sort()
-        for pool, _ in need:
-            self._per_pool[pool] = self._per_pool.get(pool, 0) + len(arrivals)
-
     def remove(self, registration: str, arrival: int) -> None:
         need = self._needs.pop(registration)
         self.parties -= 1

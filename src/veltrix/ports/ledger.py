@@ -243,7 +243,7 @@ class Ledger(Protocol):
     async def large_events(self, partition: int) -> list[str]:
         """Return the open or closed events that have numbered at least `LARGE_EVENT_TICKETS` tickets.
 
-        The result has the largest `LARGE_EVENTS_PRELOADED` events, the largest first.
+        The result has up to `LARGE_EVENTS_PRELOADED` events: pending draws first, and then the largest.
         """
         ...
 

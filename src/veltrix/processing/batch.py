@@ -16,6 +16,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from typing import Final
 from zoneinfo import ZoneInfoNotFoundError
 
@@ -279,7 +280,8 @@ def forget_touched(state: PartitionState, max_events: int) -> None:
             if loaded_registration is None or not stays_loaded(loaded_registration):
                 event.registrations.pop(registration_id, None)
     while len(state.events) > max_events:
-        del state.events[next(iter(state.events))]
+        quick_to_load = (key for key, event in state.events.items() if not (event and event.is_slow_to_load))
+        del state.events[next(chain(quick_to_load, state.events))]
 
 
 def record_hash(value: bytes) -> str:

@@ -45,6 +45,7 @@ from veltrix.processing.batch import (
     read_entries,
     record_hash,
 )
+from veltrix.processing.draw_announcer import DrawAnnouncer
 from veltrix.processing.loading import load_state
 from veltrix.processing.preloading import Preloader
 from veltrix.processing.relay import Relay
@@ -98,6 +99,7 @@ class Processor:
     """The lock with which the partitions of this process take turns on small batches."""
     _read_task: asyncio.Task[None] | None = None
     _preloader: Preloader | None = None
+    _draws: DrawAnnouncer | None = None
     _unknown_commit_offset: int = -1
     """The offset of the last commit whose outcome was unknown, or -1."""
 
@@ -113,8 +115,12 @@ class Processor:
         try:
             await self._decide_until_stopped()
         finally:
-            if self._preloader is not None:
-                self._preloader.stop()
+            self._stop_background_work()
+
+    def _stop_background_work(self) -> None:
+        for work in self._preloader, self._draws:
+            if work is not None:
+                work.stop()
 
     async def _decide_until_stopped(self) -> None:
         await self._take_over()
@@ -176,9 +182,9 @@ class Processor:
             head.rules_version,
             head.next_seq,
         )
-        if self._preloader is not None:
-            self._preloader.stop()
-        self._preloader = Preloader(self.state, large_events, self.ledger, self.clock, self._append_continue)
+        self._stop_background_work()
+        self._draws = DrawAnnouncer(self.state, self.clock, self._append_continue)
+        self._preloader = Preloader(self.state, large_events, self.ledger, self._draws.watch)
         self.relay.resume(head)
         if self._should_log("partition_taken", head.next_offset):
             _log.info(
@@ -357,6 +363,8 @@ class Processor:
             times = Times(started_s, loaded_s, decided_s, commit_started_s, committed_s)
             trace_batch(self.tracer, self.partition, entries, outcome, times)
         self._publish_and_reply(entries, outcome)
+        if self._draws is not None:
+            self._draws.watch(state.touched)
         forget_touched(state, 0 if buggify("processor.forget") else limits.EVENTS_CACHED)
         self.metrics.batch(
             self.partition,

@@ -73,5 +73,27 @@ async def test_a_draw_closes_although_its_preloading_failed():
     async with stopped_with_large_draws(failed_loads=1) as (platform, (draw,), _, _):
         draw.advance_clock(draw.closes_ms)
         await platform.start_processing()
+        await asyncio.sleep(2 * LOAD_S + limits.BACKOFF_MAX_S + 3)
+        assert (await draw.stored_event()).draw.entries == 2
+
+
+async def test_a_draw_closes_without_an_announcement_in_the_end(monkeypatch):
+    """A partition's owner may be of an older release."""
+    monkeypatch.setattr(limits, "LARGE_EVENTS_PRELOADED", 0)
+    async with stopped_with_large_draws() as (platform, (draw,), _, _):
+        draw.advance_clock(draw.closes_ms)
+        await platform.start_processing()
         await asyncio.sleep(limits.DRAW_LOAD_CHECKS * limits.DRAW_RETRY_S + LOAD_S + 1)
+        assert (await draw.stored_event()).draw.entries == 2
+
+
+async def test_a_draw_that_has_grown_large_stays_in_a_full_cache_and_closes_on_time(monkeypatch):
+    monkeypatch.setattr(limits, "EVENTS_CACHED", 1)
+    async with running_platform() as platform:
+        draw = await open_draw(platform, beacon=False)
+        await draw.enter("Ada")
+        await draw.enter("Bo")
+        await platform.register(await platform.open_event())
+        draw.advance_clock(draw.closes_ms)
+        await asyncio.sleep(limits.DRAW_POLL_S + 3)
         assert (await draw.stored_event()).draw.entries == 2

@@ -117,14 +117,14 @@ class MemoryLedger(MemoryQueries):
 
     async def large_events(self, partition: int) -> list[str]:
         self._check_open()
-        by_size = sorted(
-            (-row.next_seat, event)
+        ranked = sorted(
+            (not row.event.has_pending_draw, -row.next_seat, event)
             for event, row in self._tables.events.items()
             if row.next_seat > limits.LARGE_EVENT_TICKETS
             and row.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
             and partition_of(event) == partition
         )
-        return [event for _, event in by_size[: limits.LARGE_EVENTS_PRELOADED]]
+        return [event for *_, event in ranked[: limits.LARGE_EVENTS_PRELOADED]]
 
     async def commit(self, changes: Changes) -> None:
         self._check_open()

@@ -34,6 +34,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import first_offset
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.state import RequiredKeys
+from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.ports.errors import Rejected
 from veltrix.ports.ledger import (
     Changes,
@@ -77,10 +78,10 @@ WHERE $6 AND e.status IN ('open', 'closed') AND e.partition = $1 AND e.ends_ms <
 1. Holds past their deadline, whose full duration has also passed since their commit (`hold_ends_ms`).
 2. Holds with a later deadline whose event has ended. `ends_ms - 1` sorts them before the event's end.
 """
-_LARGE_EVENTS: Final = """
+_LARGE_EVENTS: Final = f"""
 SELECT e.id FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND e.partition = $1 AND c.next_seat > $2
-ORDER BY c.next_seat DESC, e.id LIMIT $3
+ORDER BY position('{PENDING_DRAW}'::bytea IN e.spec) = 0, c.next_seat DESC, e.id LIMIT $3
 """
 _DUE: Final = f"""
 {_DUE_HOLDS}

@@ -40,6 +40,7 @@ from veltrix.domain.identifiers import first_offset
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.state import RequiredKeys
+from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
@@ -107,10 +108,10 @@ WHERE ?6 AND e.status IN ('open', 'closed') AND e.partition = ?1 AND e.ends_ms <
 """
     for status in ("held", "confirmed")
 )
-_LARGE_EVENTS: Final = """
+_LARGE_EVENTS: Final = f"""
 SELECT e.id FROM events e JOIN counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND e.partition = ?1 AND c.next_seat > ?2
-ORDER BY c.next_seat DESC, e.id LIMIT ?3
+ORDER BY instr(e.spec, CAST('{PENDING_DRAW}' AS BLOB)) = 0, c.next_seat DESC, e.id LIMIT ?3
 """
 _DUE: Final = f"""
 {_EXPIRED_HOLDS}

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from heapq import heappop, heappush
+from heapq import heapify, heappop, heappush
 from typing import NamedTuple
 
 from veltrix.domain.draws import protocol
@@ -93,10 +93,10 @@ class Entries:
 
     def _drawn_turns(self, draw: DrawProgress) -> Iterator[Turn]:
         assert draw.secret is not None, "the order follows from the secret"
-        registration_ids = {public: registration for registration, public in self.public_ids.items()}
-        ranking = protocol.drawn_order(
-            protocol.seed(draw.secret, draw.list_hash, draw.signature), registration_ids
-        )
+        key = protocol.rank_key(protocol.seed(draw.secret, draw.list_hash, draw.signature))
+        # A heap spreads the sorting over the draw's steps, between which other events are decided.
+        ranking = list(zip(map(key, self.public_ids.values()), self.public_ids, strict=True))
+        heapify(ranking)
         # Redistribute the entries' arrival numbers by rank, so that the waitlist follows the drawn order.
         arrivals = sorted(entry.arrival for entry in self.listed.values())
-        return map(Turn, (registration_ids[entry] for entry in ranking), arrivals, range(1, len(ranking) + 1))
+        return (Turn(heappop(ranking)[1], arrival, rank) for rank, arrival in enumerate(arrivals, 1))

@@ -7,7 +7,7 @@ every byte, so a change needs a new protocol name. Hashes, secrets and signature
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import sha256
@@ -137,8 +137,13 @@ def seed(secret: str, list_hash: str, signature: str | None) -> str:
 
 def drawn_order(seed: str, entry_ids: Iterable[str]) -> list[str]:
     """The entry ids, place 1 first. The order in which they are passed does not matter."""
+    return sorted(entry_ids, key=rank_key(seed))
+
+
+def rank_key(seed: str) -> Callable[[str], bytes]:
+    """Return the function of an entry id whose lowest result takes place 1."""
     prefix = _bytes_of(seed)
-    return sorted(entry_ids, key=lambda entry: sha256(prefix + bytes.fromhex(entry)).digest())
+    return lambda entry: sha256(prefix + bytes.fromhex(entry)).digest()
 
 
 def winners(order: Iterable[str], seats: Seats, requests: Mapping[str, Seats]) -> set[str]:

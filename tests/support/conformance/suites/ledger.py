@@ -584,6 +584,10 @@ async def test_large_events_are_the_running_events_with_the_most_tickets(
     assert await ledger.adapter.large_events(1) == []
     monkeypatch.setattr(limits, "LARGE_EVENTS_PRELOADED", 1)
     assert await ledger.adapter.large_events(0) == [events[3]]
+    await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
+    draw = await owner.create(draw_spec(1, beacon=False))
+    await owner.decide(*(replace(owner.register(draw), actor=Actor.REGISTRANT) for _ in range(2)))
+    assert await ledger.adapter.large_events(0) == [draw]
 
 
 async def test_draw_resumes_from_the_ledger_after_each_takeover(

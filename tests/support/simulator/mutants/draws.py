@@ -42,7 +42,7 @@ MUTANTS = (
         "the last entry left out",
         _ONCE,
         "the draw left out",
-        Patch(_ENTRIES, "range(1, len(ranking) + 1)", "range(1, len(ranking))"),
+        Patch(_ENTRIES, "enumerate(arrivals, 1)", "enumerate(arrivals[:-1], 1)"),
     ),
     _mutant(
         "an order that depends on the time of entry",
@@ -50,8 +50,8 @@ MUTANTS = (
         "the protocol gives it",
         Patch(
             _PROTOCOL,
-            "sha256(prefix + bytes.fromhex(entry)).digest())",
-            "sha256(prefix + bytes.fromhex(entry)).digest()[0])",  # ties stay in the order of entry
+            "sha256(prefix + bytes.fromhex(entry)).digest()",
+            "sha256(prefix + bytes.fromhex(entry)).digest()[0]",  # ties go to the older registration id
         ),
     ),
     _mutant(
