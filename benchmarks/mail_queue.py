@@ -10,11 +10,12 @@ import asyncio
 import sqlite3
 import tempfile
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+from statistics import median
 
 from rich.box import SIMPLE_HEAD
 from rich.console import Console
@@ -46,7 +47,8 @@ from veltrix.ports.notification.notices import Notices, NoticeStatus, PlannedNot
 
 SHORT_QUEUE = 2_000
 ORGANIZERS = 10
-CLAIMS = 50
+CLAIMS = 25
+"""A round has so many claims from each queue."""
 FAST_GAP_MS, SLOW_GAP_MS = 20, 1_000
 """The times between two claims, by the clock that the store is given."""
 
@@ -164,33 +166,46 @@ async def on_postgres(server: PostgresServer, path: Path) -> AsyncIterator[Queue
     await store.close()
 
 
+async def alternate(queues: Sequence[Queue], gap_ms: int, rounds: int) -> list[float]:
+    """Return each queue's median CPU time of a claim. The queues take turns, to share the machine's noise."""
+    by_round = [[await queue.send(CLAIMS, gap_ms) for queue in queues] for _ in range(rounds)]
+    return [median(times_ms) for times_ms in zip(*by_round, strict=True)]
+
+
 async def claim_times(
-    opening: AbstractAsyncContextManager[Queue], waiting: int, sent: int
-) -> dict[str, float]:
-    """Return the CPU time of a claim in each situation. During the long audit, `sent` mails leave."""
-    async with opening as queue:
-        await queue.add(waiting)
+    short: Queue, long: Queue, waiting: int, sent: int, rounds: int
+) -> dict[str, list[float]]:
+    """Return the CPU times of a claim in each situation. During the long audit, `sent` more mails leave."""
+    queues = short, long
+    for queue, length in (short, SHORT_QUEUE), (long, waiting):
+        await queue.add(length)
         await queue.send(1, FAST_GAP_MS)  # prepares the statements
-        times = {"without an audit": await queue.send(CLAIMS, FAST_GAP_MS)}
+    times = {"without an audit": await alternate(queues, FAST_GAP_MS, rounds)}
+    for queue in queues:
         await queue.hold_snapshot()
-        times["during an audit"] = await queue.send(CLAIMS, FAST_GAP_MS)
+    times["during an audit"] = await alternate(queues, FAST_GAP_MS, rounds)
+    for queue in queues:
         await queue.send(sent // limits.NOTICE_CLAIM_MAX, FAST_GAP_MS)
         queue.now_ms += LEASE_MS
-        times[f"{sent:,} mails later in that audit"] = await queue.send(CLAIMS, FAST_GAP_MS)
-        times["the same at one claim a second"] = await queue.send(CLAIMS, SLOW_GAP_MS)
+    times[f"{sent:,} mails later in that audit"] = await alternate(queues, FAST_GAP_MS, rounds)
+    times["the same at one claim a second"] = await alternate(queues, SLOW_GAP_MS, rounds)
     return times
 
 
-async def measure(directory: Path, server: PostgresServer, people: int, waiting: int) -> Table:
+async def measure(
+    directory: Path, servers: Sequence[PostgresServer], people: int, waiting: int, rounds: int
+) -> Table:
     table = Table("what", "measured", "", box=SIMPLE_HEAD, pad_edge=False)
-    for database, open_queue in (("SQLite", on_sqlite), ("PostgreSQL", partial(on_postgres, server))):
-        short = await claim_times(open_queue(directory / "short"), SHORT_QUEUE, people)
-        long = await claim_times(open_queue(directory / "long"), waiting, people)
-        for situation, short_ms in short.items():
+    paths = directory / "short", directory / "long"
+    databases = {"SQLite": map(on_sqlite, paths), "PostgreSQL": map(on_postgres, servers, paths)}
+    for database, (open_short, open_long) in databases.items():
+        async with open_short as short, open_long as long:
+            times = await claim_times(short, long, waiting, people, rounds)
+        for situation, (short_ms, long_ms) in times.items():
             table.add_row(
                 f"a claim in {database}, {situation}",
-                f"{long[situation] / short_ms:.2f} ×",
-                f"{long[situation]:.1f} ms with {waiting:,} waiting, {short_ms:.1f} ms with {SHORT_QUEUE:,}; "
+                f"{long_ms / short_ms:.2f} ×",
+                f"{long_ms:.1f} ms with {waiting:,} waiting, {short_ms:.1f} ms with {SHORT_QUEUE:,}; "
                 "goal: 1.5 ×",
             )
     ahead = await mails_before_ticket(directory, people)
@@ -202,10 +217,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--people", type=int, default=20_000, help="recipients of the announcement")
     parser.add_argument("--waiting", type=int, default=200_000, help="mails in the long queue")
+    parser.add_argument("--rounds", type=int, default=5, help="turns of both queues in each situation")
     args = parser.parse_args()
     facts = machine.facts()
-    with tempfile.TemporaryDirectory() as directory, hosting() as engines:
-        table = asyncio.run(measure(Path(directory), engines.postgres(), args.people, args.waiting))
+    with tempfile.TemporaryDirectory() as directory, hosting() as first, hosting() as second:
+        servers = first.postgres(), second.postgres()
+        table = asyncio.run(measure(Path(directory), servers, args.people, args.waiting, args.rounds))
     table.add_section()
     for name, value in facts:
         table.add_row(name, "", value)

@@ -62,7 +62,7 @@ def test_quick_planner_benchmark_compares_predictions_with_measurements(tmp_path
 @pytest.mark.usefixtures("postgres_server")
 def test_a_small_run_measures_the_mail_queue():
     result = subprocess.run(
-        [sys.executable, "-m", "benchmarks.mail_queue", "--people", "200", "--waiting", "3000"],
+        [sys.executable, "-m", "benchmarks.mail_queue", "--people=200", "--waiting=3000", "--rounds=1"],
         cwd=ROOT,
         capture_output=True,
         text=True,
