@@ -81,6 +81,7 @@ from veltrix.processing.service import ProcessingService
 from veltrix.processing.ticker import Ticker
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.mail_accounts import MailAccountStore
+from veltrix.records.message_barriers import MessageBarrierStore
 from veltrix.records.withheld_mails import WithheldMailStore
 
 _log = get_logger("cluster")
@@ -329,6 +330,7 @@ async def _build_notification(setup: EngineSetup) -> _Process:
         brandings=brandings,
         attachments=attachments,
         withheld=WithheldMailStore(documents, signer, setup.entropy),
+        barriers=MessageBarrierStore(documents, signer, setup.entropy, setup.clock),
         metrics=setup.metrics,
         tracer=setup.tracer,
     )

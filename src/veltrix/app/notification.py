@@ -27,6 +27,7 @@ from veltrix.ports.system import Clock, Entropy
 from veltrix.ports.vault import Vault
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.mail_accounts import MailAccountStore
+from veltrix.records.message_barriers import MessageBarrierStore
 from veltrix.records.withheld_mails import WithheldMailStore
 
 
@@ -79,6 +80,7 @@ def build_notification_service(
         brandings=brandings,
         attachments=attachments,
         withheld=WithheldMailStore(ports.documents, ports.signer, ports.entropy),
+        barriers=MessageBarrierStore(ports.documents, ports.signer, ports.entropy, ports.clock),
         throttle=throttle.wait_while_busy,
         before_sending=throttle.before_sending,
         requests_first=throttle.requests_first,

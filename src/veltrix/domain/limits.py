@@ -965,6 +965,8 @@ CHANGE_SHOWN_DAYS: Final = 14  # on the event's public page
 MESSAGES_CACHED: Final = 16
 MESSAGE_PORTION_MIN: Final = 20  # people to whom a message goes at once; more while mails leave quickly
 MESSAGE_PORTION_MAX: Final = 500
+MESSAGE_BARRIER_LEASE_MS: Final = 300_000  # how long later news waits for a message whose job stands still
+MESSAGE_BACKDATING_MS: Final = 60_000  # longer than a change of an event takes to reach a message's job
 MESSAGE_AHEAD_H: Final = 90 * 24
 MESSAGE_RECHECK_S: Final = 600.0  # how often a scheduled message checks whether its event has moved
 

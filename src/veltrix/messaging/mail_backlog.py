@@ -42,13 +42,16 @@ class MailBacklog:
         usage, _ = await deliveries.mail_usage(target)
         return budget.is_backlogged(usage, await deliveries.over_budget(target), now_ms)
 
+    async def is_executed(self, action: int) -> bool:
+        """Return whether the mails of this admin action are queued."""
+        return (await self._notification.action_progress.progress()).seq >= action
+
     async def wait_ms(self, organizer: str, kind: str, last_action: int) -> int:
         """Return how long a job should wait before it checks again.
 
         Return 0 if the admin action `last_action` is done, and the organizer's mails of this kind have left.
         """
-        # The progress holds the number of the last admin action that was executed.
-        if (await self._notification.action_progress.progress()).seq < last_action:
+        if not await self.is_executed(last_action):
             return _POLL_MS
         target, budget = await self.route(organizer)
         if await self._notification.deliveries.has_backlog(target, organizer, kind, self._clock.now_ms()):

@@ -4,6 +4,9 @@ The job sends no mail itself, but queues numbered actions (`AdminAction`) for th
 example, action 7 stores the encrypted text, and `Message.number` becomes 7. Action 8 then says "send text 7
 to these 20 people", action 9 names the next 40, and so on. Each batch waits until the previous one has left.
 
+The event's later announcements and messages wait for the message's barrier (`records/message_barriers.py`).
+Once the event has changed, the job therefore queues the remaining batches without waiting for the mails.
+
 A step may be repeated after a crash. Nobody gets a second mail, because the notification service keeps only
 one delivery record per message and recipient.
 """
@@ -53,6 +56,7 @@ from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.ports.system import Entropy
 from veltrix.records.mail_accounts import MailAccountStore
+from veltrix.records.message_barriers import Barrier, MessageBarrierStore
 from veltrix.records.store import Record, RecordStore
 from veltrix.registrations.selections import select_registration_ids
 from veltrix.web.links import Links
@@ -130,6 +134,7 @@ class MessageSender:
         self.pins = PinnedMessages(ports, links.signer, self.records)
         accounts = MailAccountStore(ports.documents, links.signer, ports.entropy, ports.clock)
         self.backlog = MailBacklog(ports.clock, notification, accounts)
+        self._barriers = MessageBarrierStore(ports.documents, links.signer, ports.entropy, ports.clock)
         self.job_kind = JobKind(KIND, MessageParams, MessageProgress, self.step)
 
     async def schedule(self, key: ApiKey, message_id: str, message: Message, event: Event) -> Message:
@@ -149,7 +154,24 @@ class MessageSender:
             dedup_key=f"{message_id} {message.turn}",
             due_ms=due_ms,
         )
-        return msgspec.structs.replace(message, job=job.id)
+        scheduled = msgspec.structs.replace(message, job=job.id)
+        if message.body.send.when is When.NOW:  # the organizer's next request may come before the first step
+            await self._add_barrier(key, scheduled, event.id)
+        return scheduled
+
+    async def _add_barrier(self, key: ApiKey, message: Message, event_id: str) -> None:
+        if not message.body.earlier:  # past attendees get no announcements about this event
+            event = (await self._event_cache.latest(event_id)).event
+            await self._barriers.add(event.organizer, message.job, await self._dates(key, event, message))
+
+    async def _dates(self, key: ApiKey, event: Event, message: Message) -> list[Event]:
+        """Return the events whose attendees get the message."""
+        body = message.body
+        return (
+            [event, *await self.series.other_dates(key, event, body.dates, body.to)]
+            if body.dates
+            else [event]
+        )
 
     async def stop(self, record: Record[Message]) -> None:
         """Stop the job and delete the queued text of a message that was stopped or rescheduled."""
@@ -157,6 +179,7 @@ class MessageSender:
         if message.job:
             with suppress(Problem):  # the job ended long ago
                 await self._jobs.stop(record.document.organizer, message.job)
+            await self._barriers.remove(record.document.organizer, message.job)
         if message.number:  # the admin action with the text, which exists once sending has begun
             await self._notification.notification_settings.forget_payload(message.number)
 
@@ -175,6 +198,7 @@ class MessageSender:
             ended_ms=job.value.ended_ms,
             reason="failed" if job.value.status is JobStatus.FAILED else "",
         )
+        await self._barriers.remove(organizer, message.job)
         changed = await self.records.change(record, ended)
         return changed or await self.records.get(organizer, record.id) or record
 
@@ -192,6 +216,14 @@ class MessageSender:
         Return the time of the next step in epoch ms, 0 to continue immediately, or None if the job is
         finished. The methods that implement the steps return the same values.
         """
+        next_ms = await self._step(context, await self._barriers.get(context.organizer, context.id))
+        if next_ms is None:
+            await self._barriers.remove(context.organizer, context.id)
+        else:
+            await self._barriers.renew(context.organizer, context.id)
+        return next_ms
+
+    async def _step(self, context: _Context, barrier: Barrier | None) -> int | None:
         params = context.params
         record = await self.records.get(context.organizer, params.message)
         if record is None or record.value.turn < params.turn:
@@ -200,17 +232,48 @@ class MessageSender:
             return None
         event = (await self._event_cache.find(context.event)).event
         if record.value.status is MessageStatus.SCHEDULED:
-            return await self._begin(record, event)
+            return await self._begin(context, record, event, barrier)
         if record.value.status is not MessageStatus.SENDING:
             return None
-        if wait_ms := await self._backlog_wait_ms(context):
+        if record.value.body.earlier and _is_cancelled_since(record.value, event):
+            return await self._finish(record, "cancelled")
+        is_behind, changed_ms = (
+            await self._check_barriers(context.organizer, barrier) if barrier else (False, 0)
+        )
+        if (
+            wait_ms := _PAUSE_MS
+            if is_behind
+            else await self._backlog_wait_ms(context, is_awaited=changed_ms > 0)
+        ):
             # Count the registrations early, so that the API can report them as waiting.
             if not (context.job.total or record.value.body.earlier):
                 context.job.total = len(await self._registration_ids(event, record.value))
             return self._ports.clock.now_ms() + wait_ms
         # `body.earlier` lists past events whose attendees get the message, instead of this event's attendees.
-        send = self._send_past_attendee_batch if record.value.body.earlier else self._send_batch
-        return await send(context, record, event)
+        if record.value.body.earlier:
+            return await self._send_past_attendee_batch(context, record, event)
+        # A person's mails leave in the order of their creation times. These must precede the event's change,
+        # even one that is not visible yet, but be recent enough not to count as overdue.
+        backdated_ms = (changed_ms or self._ports.clock.now_ms()) - limits.MESSAGE_BACKDATING_MS
+        sent_ms = barrier.sent_ms if barrier else record.value.began_ms
+        return await self._send_batch(context, record, event, max(sent_ms, backdated_ms))
+
+    async def _check_barriers(self, organizer: str, own: Barrier) -> tuple[bool, int]:
+        """Return whether an earlier message goes first, and the time of a waiting change (0 if none).
+
+        A change that waits for a later message counts too, because that message may wait for this one.
+        """
+        is_behind, changes_ms = False, []
+        for barrier in (own, *await self._barriers.active(organizer)):  # its own lease may have ended
+            if barrier.sent_ms < own.sent_ms:
+                is_behind |= not barrier.versions.keys().isdisjoint(own.versions)
+                continue
+            for event_id, version in barrier.versions.items():
+                with suppress(Problem):  # the event was deleted
+                    event = (await self._event_cache.find(event_id)).event
+                    if event.version > version:
+                        changes_ms.append(min(event.changed_ms, self._ports.clock.now_ms()))
+        return is_behind, min(changes_ms, default=0)
 
     def _wait_until_saved(self, context: _Context) -> int | None:
         """Poll for a message that is still being saved. Give up eventually, because the saving process may
@@ -218,22 +281,27 @@ class MessageSender:
         context.progress.polls += 1
         return self._ports.clock.now_ms() + _PAUSE_MS if context.progress.polls < _SAVE_POLLS_MAX else None
 
-    async def _begin(self, record: Record[Message], event: Event) -> int | None:
+    async def _begin(
+        self, context: _Context, record: Record[Message], event: Event, barrier: Barrier | None
+    ) -> int | None:
         """Hand the text to the notification service once the message is due, unless it has become
         obsolete."""
         message = record.value
         now_ms = self._ports.clock.now_ms()
         send = message.body.send
         assert send is not None, "a scheduled message has a sending time"
-        reason = _stop_reason(message, event, now_ms)
-        if reason:
-            stopped = msgspec.structs.replace(
-                message, status=MessageStatus.STOPPED, reason=reason, ended_ms=now_ms
-            )
-            # `change` returns None after a concurrent write. The step is then repeated.
-            return None if await self.records.change(record, stopped) else now_ms
         due_ms = message_due_ms(send, event)
+        if barrier is None and due_ms <= now_ms:
+            await self._add_barrier(context.key, message, event.id)
+            event = (await self._event_cache.latest(event.id)).event  # any later change meets the barrier
+        is_already_sent = barrier is not None and send.when is When.NOW
+        if not is_already_sent and _is_cancelled_since(message, event):
+            return await self._finish(record, "cancelled")
+        if send.when is When.BEFORE_START and event.spec.starts_ms() <= now_ms:
+            return await self._finish(record, "late")
         if due_ms > now_ms:
+            if barrier is not None:  # the event was moved after an interrupted step
+                await self._barriers.remove(context.organizer, context.id)
             return self._next_check_ms(due_ms)
         text_action_number = await self._queue_text(record, event)
         sending = msgspec.structs.replace(
@@ -274,16 +342,15 @@ class MessageSender:
             self._people, self._links.signer, event, recipient_filter(message.body)
         )
 
-    async def _send_batch(self, context: _Context, record: Record[Message], event: Event) -> int | None:
+    async def _send_batch(
+        self, context: _Context, record: Record[Message], event: Event, created_ms: int
+    ) -> int | None:
         """Send the message to the next batch of registrations, and double the batch size up to a limit."""
         progress = context.progress
         message = record.value
         if message.body.dates:
             if not progress.dates:
-                other_dates = await self.series.other_dates(
-                    context.key, event, message.body.dates, message.body.to
-                )
-                progress.dates = [date.id for date in (event, *other_dates)]
+                progress.dates = [date.id for date in await self._dates(context.key, event, message)]
             current_date = await self._ports.queries.event(progress.dates[0])
             if current_date is None:
                 return await self._next_date(context, record)
@@ -322,7 +389,11 @@ class MessageSender:
             await self.pins.pin(record.id, event, pin_recipients)
         notice_filter = NoticeFilter(event=event.id, ids=tuple(registration_ids))
         progress.last_action = await self._queue_action(
-            event, notice_filter, target=str(message.number), addresses=tuple(recipients)
+            event,
+            notice_filter,
+            target=str(message.number),
+            addresses=tuple(recipients),
+            created_ms=created_ms,
         )
         progress.portion = min(2 * batch_size, limits.MESSAGE_PORTION_MAX)
         return self._ports.clock.now_ms() + _PAUSE_MS
@@ -331,7 +402,7 @@ class MessageSender:
         """Continue with the next date of a recurring event, or finish if none is left."""
         progress = context.progress
         if len(progress.dates) <= 1:
-            return await self._finish(context, record)
+            return await self._finish(record)
         progress.dates, progress.last_arrival = progress.dates[1:], UNSET
         return 0
 
@@ -345,7 +416,7 @@ class MessageSender:
         past_events = await self.past_attendees.load_events(context.key, event, message.body.earlier or ())
         event_index = progress.event_index
         if event_index == len(past_events):
-            return await self._finish(context, record)
+            return await self._finish(record)
         opted_in_ids = await self.past_attendees.opted_in_ids(past_events[event_index])
         start = await self._first_after(opted_in_ids, progress.last_arrival)
         batch = opted_in_ids[start : start + (progress.portion or limits.MESSAGE_PORTION_MIN)]
@@ -375,18 +446,26 @@ class MessageSender:
         progress.portion = min(2 * len(batch), limits.MESSAGE_PORTION_MAX)
         return self._ports.clock.now_ms() + _PAUSE_MS
 
-    async def _finish(self, context: _Context, record: Record[Message]) -> int | None:
-        """Mark the message as sent, with the number of its recipients."""
+    async def _finish(self, record: Record[Message], stop_reason: str = "") -> int | None:
+        """Mark the message as sent or stopped, with the number of its recipients."""
         message = record.value
         now_ms = self._ports.clock.now_ms()
         status_counts = await self._notification.deliveries.statuses(MESSAGE_PARTITION, message.number)
-        sent = msgspec.structs.replace(
-            message, status=MessageStatus.SENT, ended_ms=now_ms, people=sum(status_counts.values())
+        ended = msgspec.structs.replace(
+            message,
+            status=MessageStatus.STOPPED if stop_reason else MessageStatus.SENT,
+            reason=stop_reason,
+            ended_ms=now_ms,
+            people=sum(status_counts.values()),
         )
-        return None if await self.records.change(record, sent) else now_ms
+        # `change` returns None after a concurrent write. The step is then repeated.
+        return None if await self.records.change(record, ended) else now_ms
 
-    async def _backlog_wait_ms(self, context: _Context) -> int:
+    async def _backlog_wait_ms(self, context: _Context, *, is_awaited: bool) -> int:
         progress = context.progress
+        if is_awaited:
+            progress.portion = limits.MESSAGE_PORTION_MAX
+            return 0 if await self.backlog.is_executed(progress.last_action) else _PAUSE_MS
         wait_ms = await self.backlog.wait_ms(context.organizer, NoticeKind.MESSAGE, progress.last_action)
         if wait_ms and progress.portion:  # a slow mail server gets smaller batches
             progress.portion = max(progress.portion // 2, limits.MESSAGE_PORTION_MIN)
@@ -417,6 +496,7 @@ class MessageSender:
         *,
         payload: bytes = b"",
         request: str = "",
+        created_ms: int = 0,
     ) -> int:
         """Queue an admin action for a message, and return its number.
 
@@ -424,8 +504,8 @@ class MessageSender:
         recipient for each registration id in `notice_filter`.
         """
         action = AdminAction(
-            AdminActionKind.MESSAGE, event.organizer, self._ports.clock.now_ms(), notice_filter, target,
-            addresses, payload, KIND, request=request,
+            AdminActionKind.MESSAGE, event.organizer, created_ms or self._ports.clock.now_ms(),
+            notice_filter, target, addresses, payload, KIND, request=request,
         )  # fmt: skip
         return await self._notification.notification_settings.add_action(action)
 
@@ -473,20 +553,12 @@ def _texts_in(content: Any) -> Iterator[str]:
             yield from _texts_in(item)
 
 
-def _stop_reason(message: Message, event: Event, now_ms: int) -> str:
-    """Return why a scheduled message must not be sent, or an empty string if it may be.
-
-    A message that was saved after the event's cancellation is still sent: its author knew of the
-    cancellation.
-    """
+def _is_cancelled_since(message: Message, event: Event) -> bool:
+    """Return whether the event was cancelled after the message was saved, so that its author did not know."""
     saved_after_cancellation = message.after_cancellation
     if saved_after_cancellation is None:  # older releases did not store the flag
         saved_after_cancellation = message.changed_ms >= event.changed_ms
-    if event.status is EventStatus.CANCELLED and not saved_after_cancellation:
-        return "cancelled"
-    send = message.body.send
-    too_late = send is not None and send.when is When.BEFORE_START and event.spec.starts_ms() <= now_ms
-    return "late" if too_late else ""
+    return event.status is EventStatus.CANCELLED and not saved_after_cancellation
 
 
 def _recipients_of(addressees: Sequence[Addressee]) -> list[str]:

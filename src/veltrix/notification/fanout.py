@@ -22,6 +22,7 @@ from veltrix.notification.previous_holders import payers_of_cancelled_event
 from veltrix.notification.wait import wait_for_wakeup
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Fenced, PortError, Unavailable
+from veltrix.ports.notification.message_barriers import MessageBarriers
 from veltrix.ports.notification.notices import FanOut, Notice, Notices
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.simulated import buggify, sometimes
@@ -41,6 +42,7 @@ class FanOuts:
     metrics: NotificationMetrics
     wake_dispatcher: Callable[[], None]
     throttle: Callable[[], Awaitable[None]]
+    barriers: MessageBarriers | None = None
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
 
@@ -61,7 +63,7 @@ class FanOuts:
                 while await self.step() and not self._stopping:
                     pass
                 backoff.record_success()
-                # The timeout finds jobs that a lost process left behind.
+                # The timeout finds jobs that waited for a message, or that a lost process left behind.
                 await wait_for_wakeup(self._wake, limits.FACTS_POLL_S, self.wake)
             except PortError as error:
                 await asyncio.sleep(backoff.record_failure(error))
@@ -70,24 +72,29 @@ class FanOuts:
                 await asyncio.sleep(limits.BACKOFF_MAX_S)
 
     async def step(self) -> bool:
-        """Create one page of notices for every open job. Return False if idle or stopping."""
-        jobs = await self.notices.jobs(limits.FAN_OUT_JOBS)
-        for job in jobs:
+        """Create one page of notices for every open job. Return False if none could advance."""
+        has_advanced = False
+        for job in await self.notices.jobs(limits.FAN_OUT_JOBS):
             if self._stopping:
                 return False
             await self.throttle()
             try:
-                await self._process_page(job)
+                has_advanced |= await self._process_page(job)
             except Fenced:
-                continue  # another process recorded this page
-        return bool(jobs)
+                has_advanced = True  # another process recorded this page
+        return has_advanced
 
-    async def _process_page(self, job: FanOut) -> None:
+    async def _process_page(self, job: FanOut) -> bool:
+        """Create the job's next notices. Return False if the job waits for an earlier message."""
         # Read the job's fact, which is the first one after `seq - 1`.
         facts = await self.queries.facts(job.partition, after_seq=job.seq - 1, limit=1)
         if not facts or facts[0].seq != job.seq:
             raise Unavailable(f"fact {job.partition}/{job.seq} of a fan-out cannot be read")
         numbered_fact = facts[0]
+        if self.barriers is not None and (event := numbered_fact.fact.event_after):
+            versions = await self.barriers.versions(job.organizer)
+            if event.version > versions.get(event.id, event.version):
+                return False
         # Simulations sometimes force tiny pages (`buggify`), and check that paging occurs (`sometimes`).
         page_size = 2 if buggify("fanout.tiny_page") else limits.FAN_OUT_PAGE
         page = await self.queries.registrations(
@@ -111,6 +118,7 @@ class FanOuts:
         if notices:
             self.metrics.planned(job.kind, len(notices))
             self.wake_dispatcher()
+        return True
 
 
 def _concerns(fact: Fact, registration: Registration) -> bool:

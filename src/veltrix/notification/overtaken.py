@@ -5,6 +5,8 @@ Such a mail is "overtaken" if its recipient has since been sent a newer mail tha
 
 from __future__ import annotations
 
+from typing import Final
+
 from veltrix.domain.mail.kinds import NoticeKind, spec_of
 from veltrix.domain.mail.spec import Source, Topic
 from veltrix.domain.orders.registration import RegistrationStatus
@@ -16,18 +18,32 @@ from veltrix.ports.notification.notices import (
     NoticeStatus,
 )
 
+_NEWS: Final = (
+    NoticeKind.EVENT_CHANGED,
+    NoticeKind.EVENT_CANCELLED,
+    NoticeKind.DAY_MOVED,
+    NoticeKind.DAY_CANCELLED,
+    NoticeKind.SLOT_MOVED,
+)
+
 
 async def is_overtaken(notices: Notices, claimed: ClaimedNotice) -> bool:
     """Return whether the mail has waited, and a newer mail that supersedes it has been delivered."""
     notice = claimed.notice
     # Each claim and each release increments the fencing token, so a token of 1 means that neither preceded.
-    if claimed.fence <= 1 or notice.to_endpoint or not notice.registration:
+    is_first_claim = claimed.fence <= 1
+    # A message may have waited before it was queued.
+    if (
+        (is_first_claim and notice.kind != NoticeKind.MESSAGE)
+        or notice.to_endpoint
+        or not notice.registration
+    ):
         return False
     history = await notices.of_registration(notice.registration)
     # The detail says why the mail has waited. A mail that is sent again on request has none.
     reason = next(detail for other, *_, detail in history if other.id == notice.id)
     was_held = reason in (HELD, HELD_UNKNOWN)
-    return bool(reason) and any(
+    return (is_first_claim or bool(reason)) and any(
         _contradicts(other.kind, notice.kind) or (was_held and _has_same_topic(other.kind, notice.kind))
         for other, status, *_ in history
         if status is NoticeStatus.ACCEPTED
@@ -39,6 +55,8 @@ async def is_overtaken(notices: Notices, claimed: ClaimedNotice) -> bool:
 def _contradicts(later_kind: str, earlier_kind: str) -> bool:
     """Return whether the later mail has ended the tickets, or the status, that the earlier mail shows."""
     later, earlier = spec_of(later_kind), spec_of(earlier_kind)
+    if earlier_kind == NoticeKind.MESSAGE:  # its free text may name any time or place
+        return later_kind in _NEWS or later.ends_participation
     if later.ends_participation or later_kind == NoticeKind.EVENT_CANCELLED:
         return earlier.layout.ended is False
     # A confirmation's tickets stay valid while an addition to the order awaits its payment.

@@ -34,6 +34,7 @@ from veltrix.ports.branding import Brandings
 from veltrix.ports.feed import Feed
 from veltrix.ports.notification.attachments import Attachments
 from veltrix.ports.notification.channel import MailTransport
+from veltrix.ports.notification.message_barriers import MessageBarriers
 from veltrix.ports.notification.notices import OPEN, Notices
 from veltrix.ports.notification.withheld_mails import WithheldMails
 from veltrix.ports.queries import Queries
@@ -51,6 +52,7 @@ class NotificationService:
     - `mail`: the mail transports. A person gets each notice through every transport.
     - `attachments`: supplies the invoices to attach.
     - `withheld`: looks up the mails that the limit per recipient has suppressed.
+    - `barriers`: shows the organizers' messages for which announcements have to wait.
     - `throttle`: awaited after at most about 10 ms of work, to let other services on the event loop run.
     - `before_sending`: awaited instead of `throttle` before and between sends.
     - `requests_first`: while it returns True, planning pauses for as long as the facts fit in memory.
@@ -71,6 +73,7 @@ class NotificationService:
         brandings: Brandings | None = None,
         attachments: Attachments | None = None,
         withheld: WithheldMails | None = None,
+        barriers: MessageBarriers | None = None,
         throttle: Callable[[], Awaitable[None]] = _yield,
         before_sending: Callable[[], Awaitable[None]] | None = None,
         requests_first: Callable[[], bool] = lambda: False,
@@ -97,7 +100,7 @@ class NotificationService:
             horizon=planning_horizon, lease_s=settings.lease_s, base_mail_limit=settings.in_flight,
             tracer=tracer, breakers=circuit_breakers, endpoints=endpoints, budgets=budgets,
         )  # fmt: skip
-        self._fan_outs = FanOuts(queries, notices, notice_maker, metrics, dispatcher.wake, throttle)
+        self._fan_outs = FanOuts(queries, notices, notice_maker, metrics, dispatcher.wake, throttle, barriers)
         self._planner = Planner(
             feed, queries, notices, notice_maker, events, metrics, settings.partitions,
             delete_stored_mails=dispatcher.forget, wake_dispatcher=dispatcher.wake,

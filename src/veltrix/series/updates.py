@@ -41,6 +41,7 @@ from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.formatting.venues import join_url_for, may_join
 from veltrix.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
+from veltrix.ports.notification.message_barriers import MessageBarriers
 from veltrix.ports.notification.previews import CalendarEntry
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import EventView, Filter, Queries
@@ -264,6 +265,7 @@ class SeriesUpdates:
         jobs: JobRunner,
         generator: OccurrenceGenerator,
         mails: SeriesChangeNotifier,
+        barriers: MessageBarriers,
     ) -> None:
         self._queries = queries
         self._vault = vault
@@ -276,6 +278,7 @@ class SeriesUpdates:
         self._store = generator.store
         self._requests = generator.requests
         self._mails = mails
+        self._barriers = barriers
         self.job_kind = JobKind("series-change", SeriesUpdateParams, SeriesUpdateProgress, self.step)
 
     async def find_affected(
@@ -496,8 +499,22 @@ class SeriesUpdates:
             return 0
         notifies = params.what is What.CANCEL or params.notify or NOTIFIED_FIELDS & set(params.fields)
         if notifies and (params.announcement or {}).get("notify", True) is not False:
+            if await self._follows_message(context):
+                return self._clock.now_ms() + _QUEUE_POLL_MS
             await self._notify_attendees(context, series)
         return None
+
+    async def _follows_message(self, context: _Context) -> bool:
+        """Return whether an earlier message to an updated occurrence is still being queued."""
+        for event, version in (await self._barriers.versions(context.organizer)).items():
+            view = (
+                await self._queries.event(event)
+                if event in (context.progress.previous_starts or ())
+                else None
+            )
+            if view is not None and view.event.version > version:
+                return True
+        return False
 
     async def _update_series(self, context: _Context, series: Series) -> None:
         """Apply the update to the template for future occurrences. A cancellation ends the recurrence

@@ -89,3 +89,13 @@ async def test_template_syntax_in_the_event_title_does_not_break_sending():
         earlier = await create_earlier_events(harness)
         created = await harness.create_message(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
         assert (await harness.wait_until_ended(created["message"]["id"]))["deliveries"]["delivered"] == 2
+
+
+async def test_a_cancellation_stops_the_message_that_advertises_the_event():
+    async with message_harness(sending=False) as harness:
+        earlier = await create_earlier_events(harness)
+        created = await harness.create_message(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
+        await harness.until(lambda: harness.platform.notification_settings.actions(after_seq=1, limit=1))
+        await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")
+        ended = (await harness.wait_until_ended(created["message"]["id"]))["message"]
+        assert (ended["status"], ended["reason"]) == ("stopped", "cancelled")

@@ -7,10 +7,13 @@ whose mails it must wait for.
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+from tests.support.conformance import notice_examples
 from tests.support.notification.harness import ORGANIZER, NotificationHarness
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotificationSettings
 from veltrix.domain import limits
-from veltrix.domain.commands import Cancel
+from veltrix.domain.commands import Cancel, CancelEvent
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import thread_of
@@ -18,7 +21,7 @@ from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
-from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
+from veltrix.ports.notification.notices import ClaimedNotice, NoticeFilter, NoticeStatus
 
 
 class GreylistingMailbox(MemoryMailbox):
@@ -122,3 +125,18 @@ async def test_direct_mail_stops_waiting_if_the_earlier_fact_is_never_planned():
         harness.clock.ms += limits.MAIL_ORDER_POLL_MS
         await process.dispatch()
     assert not await is_direct_mail_pending(harness)
+
+
+async def test_an_unfinished_announcement_delays_only_its_organizers_mails():
+    harness = await NotificationHarness().begin()
+    await harness.submit(CancelEvent(), await harness.event())
+    await harness.publish()
+    process = harness.new_process()
+    process.planner.sweep()
+    assert await process.planner.step()
+    harness.clock.ms += 10_000
+    horizon = process.dispatcher.horizon
+    await horizon.refresh()
+    mail = replace(notice_examples.notice(1, "ada"), thread="order", created_ms=harness.clock.ms)
+    assert horizon.is_early(ClaimedNotice(replace(mail, organizer=ORGANIZER), 1, 1))
+    assert not horizon.is_early(ClaimedNotice(replace(mail, organizer="other"), 1, 1))

@@ -14,14 +14,15 @@ from veltrix.adapters.memory import MemoryMailbox
 from veltrix.notification.config import NotificationConfig
 from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import NotificationStores
+from veltrix.records.message_barriers import MessageBarrierStore
 from veltrix.records.withheld_mails import WithheldMailStore
 
 MESSAGE_TEXTS = {
     "en": {"subject": "News: {{ title }}", "text": "Hello {{ name }}, bring a cup.\n\n{{ link }}"},
     "de": {"subject": "Neues: {{ title }}", "text": "Hallo {{ name }}, bitte eine Tasse mitbringen."},
 }
-SUBJECT_PREFIX = "Ne"
-"""The common start of "News" and "Neues", which tells these messages from other mails."""
+SUBJECT_PREFIXES = ("News", "Neues", "New:")
+"""These tell the tests' messages from other mails."""
 SEND_NOW = {"when": "now"}
 
 
@@ -45,6 +46,9 @@ class MessageHarness:
                 "http://house", "Acme <acme@example.org>", platform.signer, partitions=1
             ),
             withheld=WithheldMailStore(platform.documents, platform.signer, platform.entropy),
+            barriers=MessageBarrierStore(
+                platform.documents, platform.signer, platform.entropy, platform.clock
+            ),
             stores=NotificationStores(
                 platform.notification_settings,
                 deliveries=platform.notices,
@@ -89,7 +93,7 @@ class MessageHarness:
         """
         mails = [(sent.recipient, parse_mail(sent.content)) for sent in self.mailbox.sent.values()]
         messages = [
-            (to, mail) for to, mail in mails if str(mail.message["subject"]).startswith(SUBJECT_PREFIX)
+            (to, mail) for to, mail in mails if str(mail.message["subject"]).startswith(SUBJECT_PREFIXES)
         ]
         assert len(dict(messages)) == len(messages), "nobody gets a message twice"
         return {to.partition("@")[0]: mail.text for to, mail in messages}

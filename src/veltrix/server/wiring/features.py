@@ -281,6 +281,7 @@ class SeriesParts:
             runner,
             self.generator,
             mails.series,
+            base.stores.message_barriers,
         )
         self.rebooking = _rebookings(
             base, runner, self.generator.store, registrations.register, invoices.buyer, refund_files

@@ -78,6 +78,7 @@ from veltrix.records.invitations import InvitationStore
 from veltrix.records.legal_texts import LegalTextStore
 from veltrix.records.locks import Locks
 from veltrix.records.mail_accounts import MailAccountStore
+from veltrix.records.message_barriers import MessageBarrierStore
 from veltrix.records.notes import NoteStore
 from veltrix.records.refund_accounts import RefundAccountStore
 from veltrix.records.restores import RestoreStore
@@ -161,6 +162,7 @@ class Stores:
         self.brandings = BrandingStore(ports.documents, signer, ports.entropy, ports.clock)
         self.legal_texts = LegalTextStore(ports.documents, signer, ports.entropy, ports.clock)
         self.mail_accounts = MailAccountStore(ports.documents, signer, ports.entropy, ports.clock)
+        self.message_barriers = MessageBarrierStore(ports.documents, signer, ports.entropy, ports.clock)
         self.withheld_mails = WithheldMailStore(ports.documents, signer, ports.entropy)
         self.locks = Locks(ports.documents, signer, ports.entropy, ports.clock)
         # Records the background work that keeps failing.

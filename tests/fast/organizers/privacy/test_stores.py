@@ -95,6 +95,7 @@ EXEMPT_STORES_BY_REASON = {
     """,
     # The payer's name and IBAN are stored only as short digests, to recognize a repeated import.
     "has digests of three bytes, which identify nobody": "bank-payment",
+    "has only the versions of events": "message-barrier",
     "loses its search terms when it ends": "job",
     "holds the kinds of records": "documents.documents",
 }
