@@ -633,21 +633,21 @@ groups:
           description: "{{ $labels.instance }} ({{ $labels.service }}) is not ready: {{ $labels.check }} is not so."
           runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixnotready"
       - alert: "VeltrixProblem"
-        expr: "max by (kind) (veltrix_problems{kind=~\"database|payments\"}) > 0"
+        expr: "max by (kind) (veltrix_problems{kind=~\"database|payments|public_address\"}) > 0"
         for: "1m"
         labels:
           severity: "critical"
         annotations:
-          summary: "Backups, the replica, a database, mail or payments have a problem."
+          summary: "One of the built-in checks reports a problem."
           description: "Its kind is {{ $labels.kind }}. veltrix doctor names the cause and what to do."
           runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixproblem"
       - alert: "VeltrixProblem"
-        expr: "max by (kind) (veltrix_problems{kind!~\"database|payments|disk|stalled|other\"}) > 0"
+        expr: "max by (kind) (veltrix_problems{kind!~\"database|payments|public_address|disk|stalled|other\"}) > 0"
         for: "1m"
         labels:
           severity: "warning"
         annotations:
-          summary: "Backups, the replica, a database, mail or payments have a problem."
+          summary: "One of the built-in checks reports a problem."
           description: "Its kind is {{ $labels.kind }}. veltrix doctor names the cause and what to do."
           runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixproblem"
       - alert: "VeltrixRestarts"

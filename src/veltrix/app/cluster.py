@@ -17,7 +17,7 @@ from typing import Protocol
 
 from starlette.types import ASGIApp
 
-from veltrix.adapters.etcd import EtcdCoordinator
+from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator
 from veltrix.adapters.isolation import Processes
 from veltrix.adapters.kafka import KafkaReplies
 from veltrix.adapters.postgres import (
@@ -36,6 +36,7 @@ from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sql.order_rows import SqlOrderRows
 from veltrix.app.clocks import ClusterClock
 from veltrix.app.connections import Connections
+from veltrix.app.disk_check import free_space
 from veltrix.app.engines import (
     EngineChecks,
     EngineSetup,
@@ -50,7 +51,11 @@ from veltrix.app.log_check import LogCheck
 from veltrix.app.notification_ports import notification_stores_of
 from veltrix.app.operations_server import OperationsApp, State, Status
 from veltrix.app.people_search import people_search
+from veltrix.app.problems.alerts import OperatorAlerts
 from veltrix.app.problems.cluster_backup import backup_checks
+from veltrix.app.problems.host_disks import ENGINE_DIRECTORIES, check_disks
+from veltrix.app.problems.monitor import Checks
+from veltrix.app.problems.redundancy import RedundancyCheck
 from veltrix.app.problems.wiring import operator_alerts
 from veltrix.app.registration import RegistrationPorts, build_registration_service
 from veltrix.app.reply_slots import SlotReplies
@@ -76,6 +81,7 @@ from veltrix.observability.checker import RESOURCE, Checker
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.observability.metrics import Metrics
+from veltrix.observability.problems import ProblemKind
 from veltrix.ports.errors import Unavailable
 from veltrix.processing.service import ProcessingService
 from veltrix.processing.ticker import Ticker
@@ -163,9 +169,27 @@ async def _check_erasures(setup: EngineSetup, ledger: PostgresLedger, vault: Pos
     )
 
 
+async def _build_alerts(
+    setup: EngineSetup,
+    etcd: EtcdClient,
+    ports: RegistrationPorts,
+    diagnose: Callable[[], Iterable[Diagnosis]],
+) -> OperatorAlerts:
+    """Build the alerts with the checks that only a cluster has, and export the free disk space."""
+    setup.metrics.storage(partial(free_space, ENGINE_DIRECTORIES), used=dict)
+    ledger, vault = await setup.postgres(), await setup.postgres(vault=True)
+    checks: Checks = {
+        ProblemKind.REDUNDANCY: RedundancyCheck(setup.config, setup.settings, etcd),
+        ProblemKind.DISK: partial(check_disks, etcd),
+        **backup_checks(setup.config, PostgresTables(ledger), PostgresTables(vault)),
+    }
+    return operator_alerts(setup.config, ports, setup.metrics, diagnose, setup.stack, checks)
+
+
 async def _build_registration(setup: EngineSetup, port: int, connections: Connections) -> _Process:
     config, metrics, stack = setup.config, setup.metrics, setup.stack
-    signer, coordinator = shared_signer(config), await setup.coordinator(await setup.etcd())
+    signer, etcd = shared_signer(config), await setup.etcd()
+    coordinator = await setup.coordinator(etcd)
     log, kafka = await setup.log()
     feed = await setup.feed(listen=True)
     replies = await _open_reply_slot(setup, coordinator)
@@ -210,8 +234,7 @@ async def _build_registration(setup: EngineSetup, port: int, connections: Connec
         signer=signer,
     )
     service = build_registration_service(config, port, ports, settings(config), metrics, setup.tracer, stack)
-    backups = backup_checks(config, tables, PostgresTables(vault))
-    alerts = operator_alerts(config, ports, metrics, service.diagnose, stack, backups)
+    alerts = await _build_alerts(setup, etcd, ports, service.diagnose)
     watch_registration(metrics, service)
     watch_engines(metrics, engines, coordinator)
 

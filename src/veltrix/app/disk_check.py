@@ -7,7 +7,8 @@ import os
 import shutil
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -76,10 +77,19 @@ class DiskCheck:
             yield low_disk(self.directory, self.free_bytes)
 
 
-def low_disk(directory: Path, free_bytes: int) -> Diagnosis:
-    """Return the warning for a nearly full disk."""
+def free_space(directories: Mapping[str, Path]) -> dict[str, int]:
+    """Return the free bytes of each directory that exists and can be reached."""
+    free_bytes = {}
+    for name, path in directories.items():
+        with suppress(OSError):
+            free_bytes[name] = shutil.disk_usage(path).free
+    return free_bytes
+
+
+def low_disk(place: Path | str, free_bytes: int) -> Diagnosis:
+    """Return the warning for the nearly full disk of a directory or a host."""
     return Diagnosis(
         "disk",
-        f"the disk of {directory} is nearly full: {free_bytes / 2**20:,.0f} MiB are free",
+        f"the disk of {place} is nearly full: {free_bytes / 2**20:,.0f} MiB are free",
         "free some space: once it is full, all requests get 503",
     )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 import socket
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AsyncExitStack
@@ -12,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from veltrix import __version__
+from veltrix.app.disk_check import free_space
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.observability import catalogue
@@ -98,15 +98,6 @@ def watch_storage(metrics: Metrics, config: Config) -> None:
     directory = config.data.directory
     spool = config.notification.spool_directory
 
-    def free() -> Mapping[str, float]:
-        free_bytes = {}
-        for name, path in (("data", directory), ("spool", spool)):
-            try:
-                free_bytes[name] = float(shutil.disk_usage(path).free)
-            except OSError:
-                continue  # it does not exist yet or is unreachable
-        return free_bytes
-
     def used() -> Mapping[str, float]:
         sizes: dict[str, float] = {}
         for path in directory.glob("*.db*"):
@@ -117,7 +108,7 @@ def watch_storage(metrics: Metrics, config: Config) -> None:
                 continue  # a temporary file that was just deleted
         return sizes
 
-    metrics.storage(free, used)
+    metrics.storage(lambda: free_space({"data": directory, "spool": spool}), used)
 
 
 def tracer_of(

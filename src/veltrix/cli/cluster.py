@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from veltrix.cli import cluster_hosts, cluster_settings
+from veltrix.cli import cluster_hosts, cluster_settings, doctor
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, Json, PasswordsFile, load_config, read_passwords
 
@@ -28,6 +28,7 @@ app.add_typer(cluster_settings.app, name="settings")
 app.add_typer(cluster_settings.epoch, name="epoch")
 app.command("generate")(cluster_hosts.generate)
 app.command("grant")(cluster_hosts.grant)
+app.command("may-stop")(doctor.may_stop)
 
 
 class ProfileName(StrEnum):

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from veltrix.cli.common.options import ConfigFile, Json, load_config
+
+if TYPE_CHECKING:
+    from veltrix.config import Config
 
 
 def generate(
@@ -49,17 +52,23 @@ def generate(
     console().print(*archives, reminder, sep="\n", markup=False, soft_wrap=True)
 
 
-def grant(file: ConfigFile = None, as_json: Json = False) -> None:
-    """Create Kafka's ACLs for the users of the four services."""
-    import asyncio
-
+def load_cluster_config(file: Path | None) -> Config:
     from veltrix.app.cluster_extra import require_cluster_libraries
-    from veltrix.cli.common.output import console, print_json
 
     config = load_config(file).config
     if not config.clustered:
         raise typer.BadParameter("no engines are configured", param_hint="--config")
     require_cluster_libraries()
+    return config
+
+
+def grant(file: ConfigFile = None, as_json: Json = False) -> None:
+    """Create Kafka's ACLs for the users of the four services."""
+    import asyncio
+
+    from veltrix.cli.common.output import console, print_json
+
+    config = load_cluster_config(file)
     from veltrix.adapters.kafka.acls import create_acls
     from veltrix.adapters.system import SystemClock
     from veltrix.app.engines import StartupWait, kafka_settings

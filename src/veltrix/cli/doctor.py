@@ -1,4 +1,4 @@
-"""`veltrix doctor`: checks a deployment end to end, and prints each result with its remedy.
+"""`veltrix doctor` and `cluster may-stop`, which check a deployment and print each result with its remedy.
 
 The canary is a test registration. A result's message is in its field `said`, and `--json` lists the results
 under `looks`.
@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from veltrix.cli.cluster_hosts import load_cluster_config
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
 
@@ -68,6 +69,30 @@ def doctor(
         print_json({"ok": passed, "looks": [asdict(result) for result in results]})
     else:
         _print_verdict(results, good=passed)
+    if not passed:
+        raise typer.Exit(ExitCode.NEGATIVE)
+
+
+def may_stop(file: ConfigFile = None, as_json: Json = False) -> None:
+    """Say whether one host may be stopped now.
+
+    Exit code 1 if an engine or a service lacks redundancy, or a disk is nearly full.
+    """
+    config = load_cluster_config(file)
+    import asyncio
+    from dataclasses import asdict
+
+    from veltrix.cli.common.output import print_json
+    from veltrix.ops.findings import State
+    from veltrix.ops.preflight.maintenance import examine_maintenance
+
+    results = asyncio.run(examine_maintenance(config))
+    passed = all(result.state is State.OK for result in results)
+    if as_json:
+        print_json({"ok": passed, "looks": [asdict(result) for result in results]})
+    else:
+        for result in results:
+            _print_result(result)
     if not passed:
         raise typer.Exit(ExitCode.NEGATIVE)
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from veltrix.config.kinds import Choice, InvalidSetting, Mailbox, Secret, SecretText, Url, setting
+from veltrix.config.kinds import Choice, Flag, InvalidSetting, Mailbox, Secret, SecretText, Url, setting
 
 
 @dataclass(frozen=True)
@@ -39,4 +39,7 @@ class Alerts:
     chat_format: str = setting(Choice(("slack", "ntfy")), "slack", "The format that `chat_url` takes.")
     heartbeat_url: Secret | None = setting(
         SecretUrl(), None, "URL that gets a GET request every 30 seconds.", derived="no heartbeat"
+    )
+    probe_public_url: bool = setting(
+        Flag(), True, "Report an HTTPS `http.public_url` that this machine cannot open."
     )

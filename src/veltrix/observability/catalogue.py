@@ -48,7 +48,7 @@ STORAGE: Final = "Storage"
 PROCESS: Final = "Process"
 
 EMBEDDED_GROUPS: Final = frozenset({STORAGE, PROCESS})
-CLUSTER_GROUPS: Final = frozenset({POSTGRES, KAFKA, CLUSTER, PROCESS})
+CLUSTER_GROUPS: Final = frozenset({POSTGRES, KAFKA, CLUSTER, STORAGE, PROCESS})
 
 DATABASES: Final = ("ledger", "vault")
 LEVELS: Final = ("debug", "info", "warning", "error")

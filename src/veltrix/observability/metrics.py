@@ -110,6 +110,7 @@ class EngineMetrics:
                 catalogue.RECEIVED_BYTES,
             )
         ]
+        self._unlisted_brokers: set[tuple[str, ...]] = set()  # by client and broker
         self._kafka_brokers = [
             self._number(metric)
             for metric in (
@@ -183,11 +184,16 @@ class EngineMetrics:
         for broker, statistics in figures.brokers.items():
             if statistics.up is not None:  # unknown: keep the last state
                 up.child(client, broker).set(statistics.up)
+            elif (client, broker) in self._unlisted_brokers:
+                # Nobody connects to a broker that has returned until it leads a partition.
+                up.child(client, broker).set(1)
+            self._unlisted_brokers.discard((client, broker))
             for family, value in zip(others, statistics[1:], strict=True):
                 family.child(client, broker).set(value)
         for labels, child in up.items():
             if labels[0] == client and labels[1] not in figures.brokers:
                 child.set(0)
+                self._unlisted_brokers.add(labels)
 
     def lease(self, margin_s: Callable[[], float], lost: Callable[[], int]) -> None:
         """Register the remaining lease time and the number of lost leases."""

@@ -14,6 +14,10 @@ class ProblemKind(StrEnum):
 
     BACKUP_FAILED = "backup_failed"
     BACKUP_OLD = "backup_old"
+    BACKUP_GAP = "backup_gap"
+    REDUNDANCY = "redundancy"
+    CERTIFICATE = "certificate"
+    PUBLIC_ADDRESS = "public_address"
     REPLICA = "replica"
     DATABASE = "database"
     DISK = "disk"

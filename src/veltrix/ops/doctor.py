@@ -9,16 +9,15 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import ssl
 import time
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
+from email.message import Message
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Final
 from urllib.error import HTTPError
-from urllib.parse import urlsplit
 from urllib.request import ProxyHandler, build_opener
 
 from msgspec import convert
@@ -27,6 +26,13 @@ from veltrix.adapters.sqlite.faults import permission_advice
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.disk_check import DiskCheck
+from veltrix.app.problems.certificates import (
+    RENEWAL_REMEDY,
+    Expiry,
+    engine_expiries,
+    public_address,
+    served_expiry,
+)
 from veltrix.app.replica.fencing import is_retired, refuse_retired
 from veltrix.app.telemetry import certificate_files, not_after_s
 from veltrix.config import Config, LoadedConfig
@@ -40,6 +46,7 @@ from veltrix.observability.diagnosis import (
     diagnosis_from_error,
     format_partitions,
 )
+from veltrix.observability.problems import ProblemKind
 from veltrix.ops.canary import ORGANIZER, Api, CanaryFailed, cancel_event, check_notice, register
 from veltrix.ops.findings import (
     SKEW_DANGER_S,
@@ -57,18 +64,17 @@ from veltrix.ops.payment_accounts import examine_payment_accounts
 from veltrix.ops.payment_check import examine_open_items
 from veltrix.ops.preflight.check import examine_engines
 from veltrix.ops.preflight.configuration import judge_files
+from veltrix.ops.preflight.maintenance import examine_maintenance
 from veltrix.ops.preflight.problems import examine_problems, send_test_alerts
 from veltrix.ops.progress import examine_progress
 from veltrix.ops.rules_pin import examine_rules
 from veltrix.ports.errors import PortError, TermsBehind
 
 TIMEOUT_S: Final = 5.0
-EXPIRES_SOON_S: Final = 21 * 24 * 3600.0
 _ENGINES: Final = {"kafka": "Kafka", "postgres": "PostgreSQL", "etcd": "etcd"}
 _UNAVAILABLE_CODES: Final = frozenset(
     f"{name}_{what}" for name in _ENGINES for what in ("unreachable", "version", "primary")
 ) | {"clients_missing"}
-_DAY_S: Final = 24 * 3600.0
 _KEY_VARIABLE: Final = "VELTRIX_DOCTOR_KEY"
 Report = Callable[[CheckResult], None]
 
@@ -102,7 +108,7 @@ async def examine_all(
 
     config = loaded_config.config
     add(_check_secret_files(loaded_config))
-    add(_check_certificates(config))
+    add(await asyncio.to_thread(_check_certificates, config))
     if config.clustered:
         add(_engine_results(await examine_engines(config, processes=None)))
         add(await _check_schemas(config))
@@ -110,6 +116,7 @@ async def examine_all(
         add(await examine_progress(config))
         add(await examine_rules(config))
         add(await examine_problems(config))
+        add(await examine_maintenance(config))
     else:
         disk_ok = not config.data.directory.is_dir() or add(_check_disk(config.data.directory))
         if add(_check_data_directory(config)) and disk_ok:
@@ -121,10 +128,9 @@ async def examine_all(
     # A retired server has been replaced by a restored copy, and runs no services to check.
     if is_retired(config):
         return results
-    url = options.url or (config.http.url() if config.clustered else config.http.local_url())
-    is_serving = add(
-        await asyncio.to_thread(_check_registration_service, url, {result.name for result in results})
-    )
+    url = options.url or await asyncio.to_thread(_registration_url, config)
+    reported_checks = {ProblemKind.CERTIFICATE, *(result.name for result in results)}
+    is_serving = add(await asyncio.to_thread(_check_registration_service, url, reported_checks))
     # A trial copy of a deployment must not contact payment providers.
     if not is_trial(config):
         add(await examine_payment_accounts(config))
@@ -177,41 +183,33 @@ def _check_secret_files(loaded_config: LoadedConfig) -> list[CheckResult]:
 
 
 def _check_certificates(config: Config) -> list[CheckResult]:
-    """Check the configured certificate files and the certificate of `http.public_url`."""
+    """Check the configured certificate files, and the certificates of `http.public_url` and the engines."""
     results = []
     for key, path in certificate_files(config):
         try:
-            results.append(judge_expiry(key, not_after_s(path)))
+            results.append(judge_expiry(key, Expiry(not_after_s(path))))
         except (OSError, ValueError) as error:
             results.append(failed(key, f"{path} cannot be read: {error}", "correct the path or the file"))
-    parts = urlsplit(config.http.public_url or "")
-    if parts.scheme == "https" and parts.hostname:
-        results.append(_check_server_certificate(parts.hostname, parts.port or 443))
-    return results
+    if address := public_address(config):
+        name = f"the certificate of {address}"
+        try:
+            results.append(judge_expiry(name, served_expiry(address)))
+        except (OSError, ValueError) as error:
+            results.append(skipped(name, str(error), "check that http.public_url is reachable from here"))
+    # The engines' own checks fail if an expired certificate prevents connections.
+    return results + [
+        warning(f"the certificate of {address}", str(expiry), RENEWAL_REMEDY)
+        for address, expiry in engine_expiries(config)
+        if expiry.is_near
+    ]
 
 
-def _check_server_certificate(host: str, port: int) -> CheckResult:
-    from cryptography import x509
-
-    name = f"the certificate of {host}"
-    try:
-        text = ssl.get_server_certificate((host, port), timeout=TIMEOUT_S)
-        certificate = x509.load_pem_x509_certificate(text.encode())
-    except (OSError, ValueError) as error:
-        return skipped(name, str(error), "check that http.public_url is reachable from here")
-    return judge_expiry(name, certificate.not_valid_after_utc.timestamp())
-
-
-def judge_expiry(name: str, not_after: float, now_s: float | None = None) -> CheckResult:
-    """Check the expiry time `not_after` of a certificate, in seconds since the epoch."""
-    remaining_s = not_after - (time.time() if now_s is None else now_s)
-    if remaining_s <= 0:
-        message = f"expired {-remaining_s / _DAY_S:.0f} days ago"
-        return failed(name, message, "replace it, and restart the processes that use it")
-    message = f"valid for {remaining_s / _DAY_S:.0f} days"
-    if remaining_s < EXPIRES_SOON_S:
-        return warning(name, message, "renew it now, and automate renewal")
-    return ok(name, message)
+def judge_expiry(name: str, expiry: Expiry) -> CheckResult:
+    if expiry.remaining_s <= 0:
+        return failed(name, str(expiry), RENEWAL_REMEDY)
+    if expiry.is_near:
+        return warning(name, str(expiry), "renew it now, and automate renewal")
+    return ok(name, str(expiry))
 
 
 async def _check_schemas(config: Config) -> list[CheckResult]:
@@ -324,20 +322,32 @@ def _check_disk(directory: Path) -> list[CheckResult]:
     return results or [ok("disk", f"{check.free_bytes / 2**30:,.0f} GiB are free for {directory}")]
 
 
+def _registration_url(config: Config) -> str:
+    """Return the local URL, or a cluster's public URL if its load balancer does not hide `/readyz`."""
+    with suppress(OSError):
+        if not config.clustered or _get_readiness(config.http.url())[0] == 404:
+            return config.http.local_url()
+    return config.http.url()
+
+
+def _get_readiness(url: str) -> tuple[int, Message, bytes]:
+    """Return the status, headers and body of `/readyz`."""
+    try:
+        response = build_opener(ProxyHandler({})).open(f"{url}/readyz", timeout=TIMEOUT_S)
+    except HTTPError as error:
+        response = error
+    with response:
+        return response.status, response.headers, response.read(65_536)
+
+
 def _check_registration_service(url: str, reported_checks: Collection[str]) -> list[CheckResult]:
     """Check that the registration service responds, is ready and has the right time.
 
     If it is ready, problems from `reported_checks` are not reported a second time.
     """
-    opener = build_opener(ProxyHandler({}))
     requested_s = time.time()
     try:
-        try:
-            with opener.open(f"{url}/readyz", timeout=TIMEOUT_S) as response:
-                status, headers, body = response.status, response.headers, response.read(65_536)
-        except HTTPError as error:
-            with error:
-                status, headers, body = error.code, error.headers, error.read(65_536)
+        status, headers, body = _get_readiness(url)
         document = json.loads(body)
         checks: dict[str, bool] = document["checks"]
         problems = convert(document.get("problems", []), list[Diagnosis])

@@ -38,6 +38,7 @@ from veltrix.app.connections import ConnectionLimits, Connections
 from veltrix.app.disk_check import DiskCheck
 from veltrix.app.engines import EngineChecks, StartupWait
 from veltrix.app.operations_server import OperationsApp, Status
+from veltrix.app.problems.certificates import Expiry
 from veltrix.cli.top.scraping import Scrape, parse_metrics
 from veltrix.cli.top.view import View
 from veltrix.domain import limits
@@ -252,7 +253,7 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
             results=[mail], record_metrics=lambda metrics: metrics.targets({"open": 1})
         ),
         "a certificate has expired": Failure(
-            results=[judge_expiry("kafka.ca_file", time.time() - 1e6)],
+            results=[judge_expiry("kafka.ca_file", Expiry(time.time() - 1e6))],
             record_metrics=lambda metrics: metrics.certificates({"kafka.ca_file": time.time() - 1e6}),
         ),
     } | money_failures()

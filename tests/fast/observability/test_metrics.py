@@ -259,6 +259,23 @@ def test_every_metric_group_is_exposed_by_some_process():
     assert {metric.group for metric in CATALOGUE} == shown
 
 
+def test_broker_that_is_listed_again_is_up_before_anybody_connects():
+    metrics = Metrics()
+    broker = next(iter(CLIENT.brokers.values()))
+    connected, failed, idle = ({"9": broker._replace(up=up)} for up in (True, False, None))
+    for brokers, expected in (
+        (connected, 1),
+        (failed, 0),
+        (idle, 0),
+        ({}, 0),
+        (idle, 1),
+        (failed, 0),
+        (idle, 0),
+    ):
+        metrics.kafka_client("log-append", CLIENT._replace(brokers=brokers))
+        assert value(metrics, "veltrix_kafka_broker_up", client="log-append", broker="9") == expected
+
+
 def test_removed_engine_disappears_from_the_page():
     metrics = Metrics()
     up = {"log": True, "ledger": True}

@@ -10,6 +10,8 @@ import sys
 from collections import deque
 from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
 from dataclasses import dataclass
+from email import message_from_bytes
+from email.policy import default
 from pathlib import Path
 
 import httpx2
@@ -28,6 +30,7 @@ from veltrix.ops.cluster_files.credentials import Credentials, Tls, write_privat
 GUIDE = pages.DOCS / "operators/cluster.md"
 PUBLIC_NAME = "tickets.example.org"
 PUBLIC_URL = f"https://{PUBLIC_NAME}"
+OPERATOR = "you@example.org"
 SMALL_JVM = '[Service]\nEnvironment="JAVA_OPTIONS=-Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"\n'
 """A systemd drop-in that limits Kafka's JVM.
 
@@ -82,9 +85,13 @@ class RoundRobinTransport(httpx2.AsyncHTTPTransport):
 class Mailbox:
     def __init__(self):
         self.recipients = set()
+        self.alerts = []
+        """The lines of the mails to the operator."""
 
     async def handle_DATA(self, server, session, envelope):  # noqa: N802 - aiosmtpd looks for this name
         self.recipients.update(envelope.rcpt_tos)
+        if OPERATOR in envelope.rcpt_tos:
+            self.alerts += message_from_bytes(envelope.content, policy=default).get_content().splitlines()
         return "250 OK"
 
 
@@ -96,6 +103,7 @@ class Site:
     client: httpx2.AsyncClient
     provider: Provider
     mailbox: Mailbox
+    s3_server: subprocess.Popen
 
     async def follow(self, *headings):
         """Run the commands below these headings, as they are printed."""
@@ -133,7 +141,7 @@ async def prepared_site(directory, image):
     shutil.copyfile(tls.authority, image / "etc/ssl/certs/ca-certificates.crt")
     async with AsyncExitStack() as stack:
         machines = stack.enter_context(Machines(directory, image))
-        stack.enter_context(_s3(directory / "s3", machines.gateway, tls))
+        s3_server = stack.enter_context(_s3(directory / "s3", machines.gateway, tls))
         mailbox = Mailbox()
         await stack.enter_async_context(_mail_server(mailbox, machines.gateway, tls))
         client = await stack.enter_async_context(
@@ -145,7 +153,7 @@ async def prepared_site(directory, image):
         shutil.copyfile(tls.identity, inputs / "public.pem")
         with (inputs / "settings.toml").open("a") as settings:
             settings.write(f'[payments]\nstripe_url = "{provider.url}"\n')
-        yield Site(machines, client, provider, mailbox)
+        yield Site(machines, client, provider, mailbox, s3_server)
 
 
 @asynccontextmanager
@@ -188,4 +196,4 @@ def _s3(directory, address, tls):
         server.wait_until(lambda: listens(address, 443), "SeaweedFS")
         first_file = f"http://127.0.0.1:{ports['filer.port']}/buckets/backups/first"
         httpx2.put(first_file, content=b"creates the bucket", trust_env=False, timeout=60).raise_for_status()
-        yield
+        yield server.process

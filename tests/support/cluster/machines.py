@@ -49,14 +49,16 @@ class Machines:
         return self
 
     def __exit__(self, *_):
-        self.destroy(*self.containers)
+        self.destroy(*(name for name in NAMES if (self.directory / name).exists()))
         self.network.down()
 
     def boot(self, *names):
-        """Start machines with nothing but the image on their disks."""
+        """Start machines. A new or destroyed machine has nothing but the image on its disk."""
         for name in names:
-            root = self._new_disk(name)
-            # Reconnect the host, in case `destroy` disconnected it.
+            root = self.directory / name / "root"
+            if not root.exists():
+                self._new_disk(name)
+            # Reconnect the host, in case `power_off` disconnected it.
             self.network.heal(self.hosts[name].name)
             options = ["--resolv-conf=off", "--register=no", "--keep-unit", "--console=pipe", "--boot"]
             machine = f"--machine={name[0]}-{self.network.plan.identity}"
@@ -79,7 +81,14 @@ class Machines:
             self._wait_for_boot(name)
 
     def destroy(self, *names):
-        """Disconnect and kill the machines, and delete their disks."""
+        """Power off the machines, and delete their disks."""
+        self.power_off(*(name for name in names if name in self.containers))
+        for name in names:
+            subprocess.run(["umount", self.directory / name / "root"], check=True)
+            shutil.rmtree(self.directory / name)
+
+    def power_off(self, *names):
+        """Disconnect and kill the machines."""
         for name in names:
             self.network.cut(self.hosts[name].name)
         for name in names:
@@ -87,8 +96,6 @@ class Machines:
             if init := _init_of(container):
                 init.send(signal.SIGKILL)
             container.wait(BOOT_S)
-            subprocess.run(["umount", self.directory / name / "root"], check=True)
-            shutil.rmtree(self.directory / name)
             for group in self._cgroups(name):
                 for path in sorted(group.glob("**/"), reverse=True):
                     path.rmdir()
@@ -110,7 +117,6 @@ class Machines:
         (root / "etc/hosts").write_text("".join(f"{address} {host}\n" for host, address in addresses.items()))
         (root / "etc/hostname").write_text(f"{name}\n")
         (root / "etc/resolv.conf").write_text("")
-        return root
 
     def _cgroups(self, name):
         """Return a machine's own cgroup paths.

@@ -56,6 +56,16 @@ async def test_a_missing_or_old_backup_is_reported(cluster):
     assert await problems(cluster.config) == {}
 
 
+async def test_dropped_wal_is_reported_until_a_backup_follows_and_an_alert_had_time(cluster, monkeypatch):
+    await cluster.sql("INSERT INTO ledger.backups VALUES (now() - interval '2 hours')")
+    await cluster.sql("UPDATE ledger.backups SET wal_dropped_at = now() - interval '1 hour'")
+    assert list(await problems(cluster.config)) == ["backup_gap"]
+    await cluster.sql("INSERT INTO ledger.backups DEFAULT VALUES")
+    assert await problems(cluster.config) == {}
+    monkeypatch.setattr(limits, "WAL_DROP_REPORTED_S", 7200.0)
+    assert list(await problems(cluster.config)) == ["backup_gap"]
+
+
 async def test_a_failing_or_stuck_archive_is_reported_until_it_works(cluster, monkeypatch):
     """The shell commands `false` and `true` fail and succeed.
 

@@ -25,6 +25,7 @@ from tests.payment_doubles.stripe import KEY
 from tests.support.e2e.running import ServerProcess, until
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.observability.chat import Chat
+from tests.support.observability.public_proxy import PublicProxy, public_proxy
 from tests.support.observability.troubles import FaultInjectingShop, FaultyStripe, plant_stalled_jobs
 from tests.support.serving import served_app
 from veltrix.adapters.sqlite.litestream.state import Status
@@ -66,6 +67,7 @@ class Machine:
     chat: Chat
     smtp: MailServer
     stripe: FaultyStripe
+    proxy: PublicProxy
     patch: pytest.MonkeyPatch
     url: str = ""
 
@@ -98,7 +100,11 @@ class Machine:
         async with httpx.AsyncClient(trust_env=False) as http:
             metrics = (await http.get(f"{self.url}/metrics")).text
         return (
-            sum(words in result.said for result in await self.doctor()),
+            sum(
+                words in f"{result.name}: {result.said}"
+                for result in await self.doctor()
+                if result.state is not State.OK
+            ),
             sum(words in row["problem"] for row in rows),
             float(metrics.partition(f'veltrix_problems{{kind="{kind}"}}')[2].split()[0]),
         )
@@ -110,13 +116,22 @@ class Machine:
 
 
 @pytest.fixture
-async def machine(tmp_path, monkeypatch):
+def cause():
+    """The default for tests without this parameter."""
+
+
+@pytest.fixture
+async def machine(tmp_path, monkeypatch, cause):
     """Run `veltrix serve` in this process, so that its intervals can be short."""
     for name, value in SHORT_LIMITS.items():
         monkeypatch.setattr(limits, name, value)
     chat = Chat()
     with closing(FaultyStripe(prompt=True)) as stripe:  # it sends its webhooks without delay
-        async with served_app(chat) as chat_url, serving(MailServer()) as smtp:
+        async with (
+            served_app(chat) as chat_url,
+            serving(MailServer()) as smtp,
+            public_proxy(tmp_path) as proxy,
+        ):
             settings = {
                 "HTTP_PORT": 0,
                 "HTTP_PROCESSES": 0,
@@ -130,15 +145,18 @@ async def machine(tmp_path, monkeypatch):
                 "ALERTS_CHAT_URL": f"{chat_url}/hooks/SECRET",
                 "ALERTS_HEARTBEAT_URL": f"{chat_url}/push/SECRET?status=up",
             }
+            if cause in (expiring_certificate, broken_proxy):
+                settings["HTTP_PUBLIC_URL"] = proxy.url
+                monkeypatch.setenv("SSL_CERT_FILE", str(proxy.certificate_file))
             platform = ServerProcess(tmp_path / "data")
             platform.settings = {f"VELTRIX_{name}": str(value) for name, value in settings.items()}
             for name, value in platform.environment().items():
                 monkeypatch.setenv(name, value)
-            machine = Machine(load_config(None), chat, smtp, stripe, monkeypatch)
+            machine = Machine(load_config(None), chat, smtp, stripe, proxy, monkeypatch)
             started = []
             task = asyncio.create_task(serve(machine.config, ready=started.append))
             await until(lambda: started or (task.done() and task.result()), "the start")
-            machine.url = started[0].local_url
+            machine.url = proxy.upstream = started[0].local_url
             yield machine
             task.cancel()
             await task
@@ -246,7 +264,23 @@ async def stalled_jobs(machine):
             await store.remove("acme", "job", f"job_{number:032d}")
 
 
+@asynccontextmanager
+async def expiring_certificate(machine):
+    machine.proxy.present(days_left=5)
+    yield
+    machine.proxy.present(days_left=60)
+
+
+@asynccontextmanager
+async def broken_proxy(machine):
+    machine.proxy.upstream = ""
+    yield
+    machine.proxy.upstream = machine.url
+
+
 CAUSES = {
+    expiring_certificate: (ProblemKind.CERTIFICATE, "the certificate of 127.0.0.1"),
+    broken_proxy: (ProblemKind.PUBLIC_ADDRESS, "cannot be opened"),
     failed_backup: (ProblemKind.BACKUP_FAILED, "the last backup failed"),
     old_backup: (ProblemKind.BACKUP_OLD, "the latest backup is old"),
     unusable_replica: (ProblemKind.REPLICA, "the replica could not be restored on trial"),
@@ -262,8 +296,9 @@ CAUSES = {
 
 
 def test_every_kind_has_a_cause():
-    """A new kind of problem needs a row in `CAUSES`."""
-    assert {kind for kind, _ in CAUSES.values()} == set(ProblemKind) - {ProblemKind.OTHER}
+    """A new kind of problem needs a row in `CAUSES`. The tests of a cluster cause two kinds."""
+    elsewhere = {ProblemKind.OTHER, ProblemKind.REDUNDANCY, ProblemKind.BACKUP_GAP}
+    assert {kind for kind, _ in CAUSES.values()} == set(ProblemKind) - elsewhere
 
 
 @pytest.mark.parametrize("cause", CAUSES)

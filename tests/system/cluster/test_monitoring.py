@@ -30,9 +30,12 @@ RATE_WINDOW_S = 6 * SCRAPE_S
 START_TIMEOUT_S = 420.0  # three nodes per engine start slowly on two cores
 METRIC_GROUPS = frozenset().union(*catalogue.GROUPS_BY_SERVICE.values()) | catalogue.CLUSTER_GROUPS
 # This cluster has no certificate, and the second metric appears only once a notice has to wait.
+# Storage is measured only on one machine and on generated hosts.
 ABSENT_METRICS = {
     "veltrix_certificate_not_after_timestamp_seconds",
     "veltrix_notices_waiting",
+    "veltrix_storage_free_bytes",
+    "veltrix_storage_used_bytes",
 }
 
 

@@ -41,6 +41,11 @@ class KeyNames:
         return f"{self.prefix}/coordination/members/"
 
     @property
+    def disks(self) -> str:
+        """The prefix of the hosts' free disk space."""
+        return f"{self.prefix}/disks/"
+
+    @property
     def settings(self) -> str:
         """The key of the current cluster settings."""
         return f"{self.prefix}/settings/current"

@@ -9,6 +9,7 @@ import asyncio
 import os
 import ssl
 import time
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
@@ -69,6 +70,10 @@ FROM pg_hba_file_rules
 WHERE type <> 'local' AND auth_method IN ('trust', 'password')
     AND coalesce(address, '') NOT IN ('127.0.0.1', '::1', 'localhost')
 """
+_REPLICATION: Final = """
+SELECT NOT pg_is_in_recovery(), EXISTS (SELECT FROM pg_stat_wal_receiver),
+    CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END
+"""
 _CLOCK: Final = "SELECT extract(epoch FROM clock_timestamp())::float8"
 
 
@@ -102,6 +107,9 @@ class Server:
     """The settings made with ALTER ROLE, by role name."""
     standbys: tuple[str, ...] = ()
     """The names of the standbys that stream from this server."""
+    receives_wal: bool = False
+    wal_position: int = 0
+    """How many bytes of WAL a primary has written, or a standby has replayed."""
     sessions: tuple[tuple[str, str, bool], ...] = ()
     """The (application name, role, is superuser) of Veltrix' connections to this database."""
     weak_rules: tuple[str, ...] | None = None
@@ -116,16 +124,29 @@ class Server:
         return int(self.settings.get(name, "0"))
 
 
-async def inspect_servers(settings: PostgresSettings, timeout_s: float) -> tuple[Server, ...]:
-    """Inspect each server, with a time limit for each. One that does not answer is listed with the reason."""
+Query = Callable[[Connection, Server], Awaitable[Server]]
+
+
+async def inspect_servers(
+    settings: PostgresSettings, timeout_s: float, query: Query | None = None
+) -> tuple[Server, ...]:
+    """Inspect each server, with a time limit for each. One that does not answer is listed with the reason.
+
+    `query` collects the data of one server. The default collects what the preflight checks need.
+    """
     return tuple(
         await asyncio.gather(
-            *(_inspect_server(settings, address, timeout_s) for address in settings.addresses())
+            *(
+                _inspect_server(settings, address, timeout_s, query or _query_server)
+                for address in settings.addresses()
+            )
         )
     )
 
 
-async def _inspect_server(settings: PostgresSettings, address: Address, timeout_s: float) -> Server:
+async def _inspect_server(
+    settings: PostgresSettings, address: Address, timeout_s: float, query: Query
+) -> Server:
     server = Server(f"{address[0]}:{address[1]}")
     connection: Connection | None = None
     try:
@@ -135,7 +156,7 @@ async def _inspect_server(settings: PostgresSettings, address: Address, timeout_
             except asyncpg.InvalidCatalogNameError:
                 connection = await _connect(settings, address, "postgres")
                 server = replace(server, lacks_database=True)
-            return await _query_server(connection, server)
+            return await query(connection, server)
     except TimeoutError:
         return replace(server, error=TIMEOUT_MESSAGE)
     except ssl.SSLError as error:  # an OSError whose number is not the system's
@@ -163,6 +184,11 @@ async def _connect(settings: PostgresSettings, address: Address, database: str) 
         server_settings={"application_name": f"{settings.application} config check"},
         connection_class=NonCancellingConnection,
     )
+
+
+async def query_replication(connection: Connection, server: Server) -> Server:
+    ((primary, receives_wal, wal_position),) = await connection.fetch(_REPLICATION)
+    return replace(server, primary=primary, receives_wal=receives_wal, wal_position=wal_position)
 
 
 async def _query_server(connection: Connection, server: Server) -> Server:

@@ -24,6 +24,10 @@ _log = get_logger("problems")
 MANUAL_PAGES: Final = {
     ProblemKind.BACKUP_FAILED: "operators/backup.md#back-up-one-machine",
     ProblemKind.BACKUP_OLD: "operators/backup.md#back-up-one-machine",
+    ProblemKind.BACKUP_GAP: "operators/backup.md#if-the-repository-fails",
+    ProblemKind.REDUNDANCY: "operators/cluster.md#stop-a-machine",
+    ProblemKind.CERTIFICATE: "runbooks.md#veltrixcertificateexpires",
+    ProblemKind.PUBLIC_ADDRESS: "operators/monitoring.md#get-alerts",
     ProblemKind.REPLICA: "operators/backup.md#replicate-continuously",
     ProblemKind.DATABASE: "operators/backup.md#restore",
     ProblemKind.DISK: "runbooks.md#veltrixdiskfills",
@@ -32,6 +36,13 @@ MANUAL_PAGES: Final = {
     ProblemKind.STALLED: "runbooks.md#veltrixworkstalled",
     ProblemKind.OTHER: "operators/troubleshooting.md",
 }
+_ALERTED_BY_SUBJECT: Final = (
+    ProblemKind.MAIL,
+    ProblemKind.PAYMENTS,
+    ProblemKind.REDUNDANCY,
+    ProblemKind.CERTIFICATE,
+)
+"""Kinds with a separate problem for each account, engine or certificate."""
 
 
 @dataclass(slots=True)
@@ -138,5 +149,4 @@ class OperatorAlerts:
 
 
 def _deduplication_key(problem: Diagnosis) -> str:
-    """Return a problem's deduplication key. Mail and payment problems are distinct for each account."""
-    return problem.subject if problem.check in (ProblemKind.MAIL, ProblemKind.PAYMENTS) else problem.check
+    return problem.subject if problem.check in _ALERTED_BY_SUBJECT else problem.check

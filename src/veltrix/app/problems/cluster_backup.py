@@ -28,6 +28,11 @@ SELECT (SELECT extract(epoch FROM now() - max(finished_at)) FROM ledger.backups)
     (SELECT coalesce(extract(epoch FROM now()) - min(created_ms) / 1000, 0) FROM ledger.events),
     current_setting('archive_mode') <> 'off'
 """
+# Returns a row if no backup has followed dropped WAL, or if WAL was dropped within $1 seconds.
+_GAP: Final = """
+SELECT FROM ledger.backups
+HAVING max(wal_dropped_at) > least(max(finished_at), now() - make_interval(secs => $1))
+"""
 _REMEDY: Final = (
     f"see {MANUAL}/operators/backup.md#back-up-a-cluster; if a provider backs up PostgreSQL, set "
     "postgres.monitor_backup to false"
@@ -55,6 +60,18 @@ def backup_checks(config: Config, ledger: Tables, vault: Tables) -> Checks:
             cause = "no base backup was recorded" if is_archiving else "archive_mode is off"
             yield Diagnosis(ProblemKind.BACKUP_OLD, f"there is no continuous backup: {cause}", _REMEDY)
 
+    async def check_gap() -> AsyncIterator[Diagnosis]:
+        if await ledger.read(_GAP, limits.WAL_DROP_REPORTED_S):
+            yield Diagnosis(
+                ProblemKind.BACKUP_GAP,
+                "WAL was dropped to protect the disk: earlier backups cannot be restored up to the present",
+                "repair the backup's repository; a new full backup then follows automatically",
+            )
+
     if not config.postgres.monitor_backup:
         return {}
-    return {ProblemKind.BACKUP_FAILED: check_archives, ProblemKind.BACKUP_OLD: check_age}
+    return {
+        ProblemKind.BACKUP_FAILED: check_archives,
+        ProblemKind.BACKUP_OLD: check_age,
+        ProblemKind.BACKUP_GAP: check_gap,
+    }

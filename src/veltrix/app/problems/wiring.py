@@ -11,8 +11,10 @@ from functools import partial
 
 from veltrix.app.problems.alerts import OperatorAlerts
 from veltrix.app.problems.announced import KIND, Announced, AnnouncedFile, AnnouncedRecord, AnnouncedStore
+from veltrix.app.problems.certificates import check_certificates
 from veltrix.app.problems.destinations import alert_destinations, send_heartbeat
 from veltrix.app.problems.monitor import Checks, ProblemMonitor
+from veltrix.app.problems.public_address import public_address_checks
 from veltrix.app.problems.services import PaymentCheck, check_mail, check_work
 from veltrix.app.problems.storage import StorageChecks
 from veltrix.app.registration import RegistrationPorts
@@ -37,7 +39,7 @@ def operator_alerts(
 ) -> OperatorAlerts:
     """Build the operator alerts. The caller must run both the result and its `monitor`.
 
-    The checks cover mail delivery, payments, stalled background work and, on one machine, storage.
+    The checks cover the public address, certificates, mail, payments, stalled work and one machine's storage.
     `diagnose_process` adds this process's own problems. `stack` closes the payment providers' connections.
     """
     documents = ports.documents
@@ -50,6 +52,8 @@ def operator_alerts(
     reaction_lag = ReactionLag(ReactionStore(ports, signer))
     checks: Checks = {
         **(cluster_checks or {}),
+        **public_address_checks(config),
+        ProblemKind.CERTIFICATE: partial(check_certificates, config),
         ProblemKind.MAIL: partial(check_mail, ports.deliveries, clock, mail_budget_of(config)),
         ProblemKind.PAYMENTS: PaymentCheck(documents, signer, entropy, clock, providers),
         ProblemKind.STALLED: partial(

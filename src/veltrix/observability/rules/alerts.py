@@ -22,7 +22,7 @@ def _problem(severity: Severity, kinds: str) -> Alert:
         severity=severity,
         expr=f"max by (kind) (veltrix_problems{{{kinds}}}) > 0",
         hold="1m",
-        summary="Backups, the replica, a database, mail or payments have a problem.",
+        summary="One of the built-in checks reports a problem.",
         description="Its kind is {{ $labels.kind }}. veltrix doctor names the cause and what to do.",
     )
 
@@ -57,9 +57,9 @@ PROCESSES: Final = Group(
                 "{{ $labels.instance }} ({{ $labels.service }}) is not ready: {{ $labels.check }} is not so."
             ),
         ),
-        _problem(Severity.CRITICAL, 'kind=~"database|payments"'),
+        _problem(Severity.CRITICAL, 'kind=~"database|payments|public_address"'),
         # The kinds disk, stalled and other have more detailed alerts of their own.
-        _problem(Severity.WARNING, 'kind!~"database|payments|disk|stalled|other"'),
+        _problem(Severity.WARNING, 'kind!~"database|payments|public_address|disk|stalled|other"'),
         Alert(
             name="VeltrixRestarts",
             severity=Severity.WARNING,

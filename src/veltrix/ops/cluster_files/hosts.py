@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import json
 import tarfile
 import time
 from collections.abc import Iterable, Iterator
@@ -15,7 +16,7 @@ from veltrix.ops.cluster_files.credentials import IDENTITY_FILE, Credentials, Fi
 from veltrix.ops.cluster_files.generator import OWNER, TEMPLATES, Generator, merge_settings
 from veltrix.ops.cluster_files.inputs import HOSTS_FILE, PUBLIC_CERTIFICATE, Inputs
 from veltrix.ops.cluster_files.kafka import cluster_id
-from veltrix.ops.cluster_files.postgres import SUPERUSER
+from veltrix.ops.cluster_files.postgres import SUPERUSER, shared_settings
 from veltrix.ops.cluster_files.topology import PORT_NAMES, SERVICES, Kind, Node, Topology
 
 _CONFIG: Final = Path("/etc/veltrix")
@@ -26,13 +27,17 @@ _BEHIND_HAPROXY: Final = {
 _PATRONI: Final = {
     "watchdog": {"mode": "automatic"},
     "log": {"deduplicate_heartbeat_logs": True},
+    # There is no restore_command, because each promotion would wait for the repository.
     "postgresql": {
+        "basebackup": {"checkpoint": "fast"},
         "parameters": {
             "unix_socket_directories": "/run/postgresql",
             "archive_mode": "on",
-            "archive_command": "pgbackrest --stanza=veltrix archive-push %p",
+            "archive_command": (
+                "sh /etc/veltrix/postgres/archive.sh pgbackrest --stanza=veltrix archive-push %p"
+            ),
             "archive_timeout": "30s",
-        }
+        },
     },
 }
 
@@ -82,6 +87,7 @@ def _node_folders(generator: Generator, inputs: Inputs, host: str, master_key: b
     yield _Folder(_CONFIG / Kind.ETCD, generator.etcd_files(nodes[Kind.ETCD]), "etcd")
     yield _Folder(_CONFIG / Kind.KAFKA, generator.kafka_files(nodes[Kind.KAFKA]), "kafka")
     patroni = generator.patroni_files(nodes[Kind.POSTGRES], Path("/opt/postgresql/bin"), _PATRONI)
+    patroni["shared.json"] = json.dumps(shared_settings(), indent=2)
     yield _Folder(_CONFIG / Kind.POSTGRES, patroni, "postgres")
     settings = merge_settings(_BEHIND_HAPROXY, inputs.settings)
     for service in SERVICES:

@@ -106,6 +106,7 @@ def shared_settings() -> dict[str, Any]:
         "synchronous_mode_strict": True,
         "synchronous_node_count": 1,
         "failsafe_mode": True,
+        "member_slots_ttl": "1d",
         "postgresql": {
             "use_pg_rewind": True,
             "use_slots": True,
@@ -119,6 +120,7 @@ def shared_settings() -> dict[str, Any]:
                 "max_wal_senders": "10",
                 "max_replication_slots": "10",
                 "wal_keep_size": "256MB",
+                "max_slot_wal_keep_size": "4GB",
             },
         },
     }

@@ -14,6 +14,7 @@ from veltrix.adapters.system import SystemClock
 from veltrix.app.problems.cluster_backup import backup_checks
 from veltrix.app.problems.destinations import alert_destinations
 from veltrix.app.problems.monitor import Checks
+from veltrix.app.problems.public_address import public_address_checks
 from veltrix.app.problems.services import check_mail
 from veltrix.app.problems.storage import StorageChecks, describe_replica
 from veltrix.app.service_settings import mail_budget_of
@@ -26,8 +27,13 @@ from veltrix.ops.preflight.configuration import judge_safeguards
 from veltrix.ops.stores import opened_trace_stores
 from veltrix.ports.errors import PortError
 
-_PASSED: Final = {ProblemKind.DATABASE: "all pages were read, and their structure is intact"}
+_PASSED: Final = {
+    ProblemKind.DATABASE: "all pages were read, and their structure is intact",
+    ProblemKind.PUBLIC_ADDRESS: "Veltrix answers this machine at http.public_url, with a trusted certificate",
+}
 """Success messages by kind. Other kinds have none: there may be no backup, replica or mail to check."""
+_FAILURES: Final = (ProblemKind.BACKUP_FAILED, ProblemKind.REPLICA, ProblemKind.DATABASE, ProblemKind.MAIL)
+"""The kinds that set the exit code. Others are warnings."""
 
 
 async def examine_problems(config: Config) -> list[CheckResult]:
@@ -58,16 +64,21 @@ def _check_replica_status(config: Config) -> CheckResult:
 
 
 async def _examine(config: Config, storage: Checks) -> list[CheckResult]:
-    checks: Checks = (
-        storage if is_trial(config) else {**storage, ProblemKind.MAIL: partial(_check_mail, config)}
+    if is_trial(config):
+        return await run_checks(storage)
+    return await run_checks(
+        {**storage, ProblemKind.MAIL: partial(_check_mail, config), **public_address_checks(config)}
     )
+
+
+async def run_checks(checks: Checks) -> list[CheckResult]:
     results = []
     for kind, check in checks.items():
-        make_result = warning if kind is ProblemKind.BACKUP_OLD else failed
+        make_result = failed if kind in _FAILURES else warning
         try:
             failures = [make_result(kind, problem.problem, problem.remedy) async for problem in check()]
         except (PortError, OSError) as error:
-            failures = [skipped(kind, str(error), "fix the data or PostgreSQL first")]
+            failures = [skipped(kind, str(error), "fix the data or the engines first")]
         results += failures
         if not failures and kind in _PASSED:
             results.append(ok(kind, _PASSED[kind]))

@@ -8,6 +8,7 @@ its message.
 from __future__ import annotations
 
 import asyncio
+import time
 from dataclasses import fields, is_dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -17,12 +18,15 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from tests.support.clock import wall_clock
 from tests.support.preflight.valid_config import load_valid_config
+from veltrix.app.problems.certificates import Expiry
 from veltrix.app.telemetry import certificate_files, not_after_s
+from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.ops import canary
 from veltrix.ops.canary import Api, CanaryFailed, check_notice
-from veltrix.ops.doctor import EXPIRES_SOON_S, judge_expiry, judge_owners, judge_service
+from veltrix.ops.doctor import judge_expiry, judge_owners, judge_service
 from veltrix.ops.findings import State
 
 
@@ -31,12 +35,13 @@ from veltrix.ops.findings import State
     [
         (-10.0, State.FAILED),
         (10.0, State.WARNING),
-        (EXPIRES_SOON_S - 1, State.WARNING),
-        (EXPIRES_SOON_S, State.OK),
+        (limits.CERTIFICATE_MARGIN_S - 1, State.WARNING),
+        (limits.CERTIFICATE_MARGIN_S, State.OK),
     ],
 )
 def test_expired_certificate_fails_and_expiring_one_warns(left_s, state):
-    result = judge_expiry("kafka.ca_file", 1_000_000.0 + left_s, now_s=1_000_000.0)
+    wall_clock.freeze()
+    result = judge_expiry("kafka.ca_file", Expiry(time.time() + left_s))
     assert result.state is state
     assert bool(result.remedy) == (state is not State.OK)
 

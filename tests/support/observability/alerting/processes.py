@@ -40,8 +40,11 @@ CASES = [
             [ExpectedAlert(severity | {"kind": kind}, ASK_DOCTOR.format(kind))],
         )
         for severity, kinds in (
-            (CRITICAL, ("database", "payments")),
-            (WARNING, ("backup_failed", "backup_old", "replica", "mail")),
+            (CRITICAL, ("database", "payments", "public_address")),
+            (
+                WARNING,
+                ("backup_failed", "backup_old", "backup_gap", "replica", "mail", "redundancy", "certificate"),
+            ),
         )
         for kind in kinds
     ),

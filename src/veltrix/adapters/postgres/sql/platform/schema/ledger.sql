@@ -194,7 +194,10 @@ GRANT SELECT, INSERT ON ledger.settings TO veltrix_registration, veltrix_process
 
 -- The operator's backup job adds a row after each successful backup.
 CREATE TABLE ledger.backups (
-    finished_at timestamptz PRIMARY KEY DEFAULT clock_timestamp()
+    finished_at timestamptz PRIMARY KEY DEFAULT clock_timestamp(),
+    timeline integer,
+    -- When WAL after this backup was first dropped instead of archived.
+    wal_dropped_at timestamptz
 );
 
 -- The rows that `ledger.commit_batch` takes. They are not the tables' own row types: those change with the

@@ -1,0 +1,48 @@
+"""Decides whether one host of a cluster may be stopped now."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from veltrix.config import Config
+from veltrix.observability.problems import ProblemKind
+from veltrix.ops.findings import CheckResult, ok, skipped, warning
+from veltrix.ops.preflight.problems import run_checks
+from veltrix.ports.errors import PortError
+
+_NAME: Final = "maintenance"
+
+
+async def examine_maintenance(config: Config) -> list[CheckResult]:
+    """Return the reasons against stopping a host, followed by the verdict.
+
+    Disks count, because the other hosts keep more WAL while one is away.
+    """
+    try:
+        reasons = await _reasons_against_stopping(config)
+    except PortError as error:
+        reasons = [skipped(ProblemKind.REDUNDANCY, str(error), "correct the settings of the engines")]
+    if reasons:
+        return [*reasons, warning(_NAME, "no host may be stopped now", "resolve the warnings above first")]
+    return [ok(_NAME, "one host may be stopped: all copies of Kafka, PostgreSQL and etcd are current")]
+
+
+async def _reasons_against_stopping(config: Config) -> list[CheckResult]:
+    from veltrix.adapters.etcd import EtcdClient
+    from veltrix.app.engines import etcd_settings, kafka_settings
+    from veltrix.app.problems.host_disks import check_disks
+    from veltrix.app.problems.redundancy import RedundancyCheck
+
+    etcd = EtcdClient(etcd_settings(config))
+    try:
+        redundancy = RedundancyCheck(config, kafka_settings(config, "veltrix-check"), etcd)
+        reasons = await run_checks(
+            {ProblemKind.REDUNDANCY: redundancy, ProblemKind.DISK: partial(check_disks, etcd)}
+        )
+    finally:
+        await etcd.close()
+    if redundancy.unchecked:
+        message = f"fewer than three copies are configured for {', '.join(redundancy.unchecked)}"
+        reasons.append(warning(ProblemKind.REDUNDANCY, message, "run three, unless a provider does"))
+    return reasons
