@@ -164,7 +164,7 @@ MAIN_FAULTS := nothing processing-kill processing-stop registration-kill kafka-l
 	postgres-node-kill etcd-leader-kill everything-kill
 HOST_FAULTS := disk-slow host-cut host-deaf host-mute host-slow
 FAULTS ?= $(if $(ALL),,$(MAIN_FAULTS) $(if $(filter-out 0,$(HOSTS)),$(HOST_FAULTS)))
-rehearse: $(DEV) ## measure a cluster's recovery from faults, in ten minutes (ALL=1: with soak tests; REPEAT=5; HOSTS=3 as root)
+rehearse: $(DEV) ## measure a cluster's recovery from faults, in about ten minutes (ALL=1: with soak tests; REPEAT=5; HOSTS=3 as root)
 	@$(INSTALL) --cluster
 	@PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --rate 16 --fit-rate --events 2 --allow-slow \
 		--repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0) $(addprefix --fault ,$(FAULTS))
