@@ -12,18 +12,22 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from starlette.responses import Response
 
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.own_postgres import own_postgres
 from tests.support.engines import PostgresServer, directory_for, free_port, running
 from tests.support.moving.prepared import temporary_cluster
 from tests.support.programs import program
+from tests.support.serving import served_app
 from veltrix.app.problems import host_disks
+from veltrix.config import load
 from veltrix.domain import limits
 from veltrix.lab.cluster.postgres import start_command
 from veltrix.lab.cluster.tools import unprivileged_account
 from veltrix.ops.cluster_files import etcd
 from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode
+from veltrix.ops.doctor import DoctorOptions, examine_all
 from veltrix.ops.findings import State
 from veltrix.ops.preflight.maintenance import examine_maintenance
 
@@ -140,3 +144,13 @@ async def test_command_forbids_stopping_a_host_of_single_engines(cluster):
         "fewer than three copies are configured for Kafka, PostgreSQL, etcd",
         "no host may be stopped now",
     ]
+
+
+async def test_doctor_asks_the_local_process_if_the_load_balancer_hides_readiness(cluster):
+    local_url = await cluster.run("registration")
+    async with served_app(Response(status_code=404)) as public_url:
+        settings = {"VELTRIX_HTTP_PUBLIC_URL": public_url, "VELTRIX_HTTP_PORT": local_url.rpartition(":")[2]}
+        results = await examine_all(
+            load(cluster.file, environ=settings), DoctorOptions(canary=False), lambda _: None
+        )
+    assert f"ready at {local_url}" in [result.said for result in results]
