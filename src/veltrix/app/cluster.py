@@ -360,6 +360,15 @@ async def _build_notification(setup: EngineSetup) -> _Process:
     engine_checks = EngineChecks({"ledger": postgres.probe})
     watch_engines(setup.metrics, engine_checks, None)
     watch_bounds(setup.metrics, service.bounded())
+    checks = {"running": lambda: service.ready, "ledger_answers": lambda: engine_checks.answers["ledger"]}
+    background = [engine_checks.run, *_checker_tasks(setup, postgres, ledger, notices)]
+    return _Process(service, postgres.session, checks, background=background, diagnose=engine_checks.diagnose)
+
+
+def _checker_tasks(
+    setup: EngineSetup, postgres: Postgres, ledger: PostgresLedger, notices: PostgresNotices
+) -> list[Callable[[], Awaitable[None]]]:
+    """Return the tasks with which a notification process checks the ledger and the clocks."""
     checker = Checker(
         PostgresSamples(postgres), ledger, notices, setup.clock, setup.metrics, setup.config.log.partitions
     )
@@ -375,13 +384,7 @@ async def _build_notification(setup: EngineSetup) -> _Process:
         """Publish this process's clock offset, and return the offsets of the other processes."""
         return coordinators[0].tell_clock(ahead_s) if coordinators else []
 
-    checks = {"running": lambda: service.ready, "ledger_answers": lambda: engine_checks.answers["ledger"]}
-    background = [
-        engine_checks.run,
-        run_consistency_checks,
-        setup.clock_comparison_task(ledger, exchange_clock_offsets),
-    ]
-    return _Process(service, postgres.session, checks, background=background, diagnose=engine_checks.diagnose)
+    return [run_consistency_checks, setup.clock_comparison_task(ledger, exchange_clock_offsets)]
 
 
 def _with_engines(
