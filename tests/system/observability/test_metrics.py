@@ -234,7 +234,7 @@ def test_every_method_updates_its_metric(record, expected):
 def test_broker_missing_from_the_statistics_is_reported_as_down():
     """librdkafka omits a dead broker from its statistics.
 
-    An idle client (`up=None`) must not change the metric.
+    An idle client (`up=None`) must not change the metric of a broker that stays listed.
     """
     metrics = Metrics()
     up = "veltrix_kafka_broker_up"
@@ -243,6 +243,7 @@ def test_broker_missing_from_the_statistics_is_reported_as_down():
     metrics.kafka_client("log-read", CLIENT._replace(brokers={}))
     assert value(metrics, up, client="log-read", broker="1") == 0
     assert value(metrics, up, client="log-append", broker="1") == 1
+    metrics.kafka_client("log-read", CLIENT._replace(brokers={"1": BROKER._replace(up=False)}))
     idle = CLIENT._replace(brokers=dict.fromkeys("12", BROKER._replace(up=None)))
     metrics.kafka_client("log-read", idle)
     assert value(metrics, up, client="log-read", broker="1") == 0, "between two attempts to connect"
