@@ -10,6 +10,7 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.commands.settings import LiveSettings
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.rules.billing import invoices_of, order_awaiting_invoice
 from veltrix.invoices.issuing import InvoiceService
 from veltrix.organizers.privacy.data_subject import DataSubject
@@ -44,12 +45,23 @@ class InvoiceData(PersonalDataStore):
                     await self._invoices.keys.destroy_request_key(registration)
 
     def report_retained(self, subject: DataSubject, erased: Erased) -> None:
-        """List in the erasure's result the invoices that are retained, and until when."""
+        """List in the erasure's result the invoices that are retained, and until when.
+
+        An invoice names the attendees, so the orders in which the person is a guest count too.
+        """
         years = self._settings.current.invoice_years
-        erased.kept_invoices = [
-            KeptInvoice(invoice.name, registration.kept_until(invoice, years))
+        orders = {
+            (registration.id, order): registration
             for presence in subject.presences
             for registration in presence.registrations
             for order in sorted(presence.orders)
+        } | {
+            (registration.id, order_of(registration)): registration
+            for presence in subject.presences
+            for registration in presence.guest_registrations
+        }
+        erased.kept_invoices = [
+            KeptInvoice(invoice.name, registration.kept_until(invoice, years))
+            for (_, order), registration in orders.items()
             for invoice in invoices_of(registration, order)
         ] or UNSET

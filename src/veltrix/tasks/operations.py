@@ -182,15 +182,15 @@ class TaskOperations:
         return events[events.index(first) :] if first in events else events
 
     async def _orders(self, ids: list[str]) -> list[FoundOrder]:
-        """Load the orders with their contacts' names, omitting those whose personal data was erased."""
+        """Load the orders with their contacts' names. A guest stands in for an erased contact."""
         registrations = [
             order for order_id in ids if (order := await self.ports.queries.registration(order_id))
         ]
         decrypted = await decrypt_registrations(self.ports.vault, registrations)
         return [
-            FoundOrder(registration.id, registration.status, data.person.name, data.person.email)
+            FoundOrder(registration.id, registration.status, person.name, person.email)
             for registration, data in zip(registrations, decrypted, strict=True)
-            if data.person is not None
+            if (person := next(filter(None, (data.person, *data.seats.values())), None))
         ]
 
     async def _matching_invitations(self, event: Event, text: str) -> list[FoundInvitation]:

@@ -1056,3 +1056,15 @@ async def test_payments_and_refunds_with_equal_timestamps_keep_their_order():
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
         rows = sheets.get_sheet_by_index(TAX_SHEET).to_python()[1:]
         assert [row for row in rows if row[LABEL].startswith("Without") and row[AMOUNT]] == []
+
+
+async def test_a_guests_erasure_lists_the_invoice_that_keeps_their_name():
+    async with invoicing_platform() as (platform, event):
+        body = order_body("Ada", 2)
+        body["seats"][1] = body["seats"][1] | {"attendee": {"name": "Grace", "email": "grace@example.org"}}
+        link = (await platform.register(event, body)).json()["link"]
+        [invoice] = (await request_invoice(platform, link))["items"]
+        erased = await platform.organizer.post(
+            f"/v1/events/{event}/erasures", json={"email": "grace@example.org"}
+        )
+        assert erased.json()["kept_invoices"] == [{"number": "PARTY-0001", "until": invoice["kept_until"]}]

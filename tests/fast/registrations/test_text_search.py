@@ -150,3 +150,16 @@ async def test_the_summary_of_a_large_event_does_not_wait_for_its_tags(monkeypat
         await asyncio.sleep(6)
         summary = (await platform.organizer.get(path)).json()
         assert (summary["complete"], summary["tags"]) == (True, {"VIP": 1})
+
+
+async def test_the_search_of_all_events_finds_the_guest_of_an_erased_buyer():
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        guest = {"category": "std", "attendee": {"name": "Grace", "email": "grace@example.org"}}
+        await order(platform, event, seats=[guest])
+        await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
+        await texts_written()
+        (matches,) = (await platform.organizer.get("/v1/search?q=grace")).json()["events"]
+        assert [(found["name"], found["email"]) for found in matches["orders"]] == [
+            ("Grace", "grace@example.org")
+        ]
