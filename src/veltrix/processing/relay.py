@@ -19,7 +19,7 @@ from typing import Protocol
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.facts import ERASURE, Fact, FactKind, NumberedFact
+from veltrix.domain.facts import ERASURE, PAYMENT_OPENED, REFUND_PROGRESS, Fact, FactKind, NumberedFact
 from veltrix.domain.outcomes import Decision
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import OFF, Tracer
@@ -190,7 +190,7 @@ class Relay:
             for numbered in facts:
                 if numbered.fact.kind is FactKind.PERSON_ERASED:
                     await self._erase(numbered)
-                elif numbered.fact.kind is FactKind.REGISTRATION_CHANGED:
+                elif _may_store_personal_data(numbered.fact):
                     await self._erase_raced_change(numbered)
             began_s = self.clock.monotonic_s()
             began_ms = self.clock.now_ms()
@@ -287,6 +287,11 @@ class Relay:
         self._publish_times.clear()
         self._saved_seq = self._published_seq
         self._saved_at_s = now_s
+
+
+def _may_store_personal_data(fact: Fact) -> bool:
+    """Return whether the fact is a change that can add a key, unlike the many checkouts and refunds."""
+    return fact.kind is FactKind.REGISTRATION_CHANGED and fact.reason not in (PAYMENT_OPENED, REFUND_PROGRESS)
 
 
 def _former_holders_data(fact: Fact) -> list[tuple[str, str]]:

@@ -12,6 +12,7 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from hypothesis import given
@@ -19,6 +20,7 @@ from hypothesis import strategies as st
 
 from tests.support.clock import within
 from tests.support.domain.partition import event_spec
+from tests.support.payments.shop import create_held_order, online_shop, start_online_payment
 from tests.support.processing.harness import ProcessingHarness
 from tests.support.rules_versions import VERSION_4
 from veltrix.domain import commands, limits
@@ -271,6 +273,19 @@ async def test_erasure_is_published_only_after_the_vault_recovers():
 
     assert set(await keys_left_after_erasure(harness, fail_three_times)) == {"key 1", "key 3", "key 4"}
     assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 8))
+
+
+async def test_an_opened_payment_is_published_without_reading_keys(monkeypatch):
+    """Nobody decides while a stopping process publishes its backlog, so each query would delay all buyers."""
+    async with online_shop() as (platform, _, event):
+        _, link = await create_held_order(platform, event)
+        keys_of = AsyncMock(wraps=platform.ledger.keys_of)
+        monkeypatch.setattr(type(platform.ledger), "keys_of", keys_of)
+        await start_online_payment(platform, link)
+        await platform.stop_processing()
+        head = await platform.ledger.head(0)
+        assert head.relayed_seq == head.next_seq - 1
+        keys_of.assert_not_awaited()
 
 
 @pytest.mark.parametrize("erased_first", [True, False])
