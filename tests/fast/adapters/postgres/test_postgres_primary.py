@@ -14,6 +14,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from tests.support.clock import wall_clock
 from veltrix.adapters.postgres import Postgres, PostgresLedger, PostgresSettings, connections
 from veltrix.adapters.postgres.connections import Address, Link, NotPrimary, Recency, find_primary
 from veltrix.domain import limits
@@ -23,6 +24,11 @@ from veltrix.ports.errors import OutcomeUnknown, Unavailable
 SETTINGS = PostgresSettings(("silent:1", "standby:1"))
 SESSION_NAME = "probe"
 BOTH_HOSTS = [("silent", 1), ("standby", 1)]
+
+
+@pytest.fixture(autouse=True)
+def _virtual_deadlines(monkeypatch):
+    monkeypatch.setattr(connections, "monotonic", wall_clock.monotonic_s)
 
 
 class FakeHosts:
@@ -78,7 +84,6 @@ async def test_search_waits_for_promotion_when_only_a_standby_exists(monkeypatch
 
 async def test_probe_queries_only_if_no_call_has_just_succeeded(monkeypatch):
     FakeHosts(monkeypatch, promoted_after=0)
-    monkeypatch.setattr(connections, "monotonic", asyncio.get_running_loop().time)
     pool = await Postgres.open(PostgresSettings(("standby:1",)))
     pool.check = AsyncMock()
     await pool.read(lambda _: asyncio.sleep(0))
