@@ -1,12 +1,16 @@
-"""A minimal curl replacement with the options that the manual uses, for machines without curl."""
+"""A minimal curl replacement with the options that the manual uses, for machines without curl.
+
+It uses only the standard library: tests start it hundreds of times, and importing httpx is slow.
+"""
 
 from __future__ import annotations
 
 import argparse
 import sys
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
-
-import httpx
+from urllib.parse import urlsplit
 
 FAILED = 22
 TIMED_OUT = 28
@@ -32,26 +36,27 @@ def main(arguments: list[str]) -> int:
     """Send the request, stream the response body, and return the exit code that curl would."""
     options = parser().parse_args(arguments)
     data = sys.stdin.read() if options.data == "@-" else options.data
-    headers = [
-        (name, value.strip()) for name, _, value in (header.partition(":") for header in options.headers)
-    ]
+    headers = {
+        name: value.strip() for name, _, value in (header.partition(":") for header in options.headers)
+    }
     method = options.method or ("GET" if data is None else "POST")
+    url = urlsplit(options.url)
+    target = url._replace(scheme="", netloc="", fragment="").geturl()
     try:
-        with (
-            httpx.Client(timeout=options.max_time_s or 30.0, trust_env=False) as client,
-            client.stream(method, options.url, headers=headers, content=data) as response,
-        ):
-            if options.fail and response.status_code >= 400:
+        with closing(HTTPConnection(url.netloc, timeout=options.max_time_s)) as connection:
+            connection.request(method, target, data and data.encode(), {"Accept": "*/*"} | headers)
+            response = connection.getresponse()
+            if options.fail and response.status >= 400:
                 return FAILED
             if options.head is not None:
-                lines = [f"{name}: {value}\r\n" for name, value in response.headers.items()]
+                lines = [f"{name}: {value}\r\n" for name, value in response.getheaders()]
                 options.head.write_text("".join(lines), encoding="utf-8")
             if options.output is not None:
                 options.output.write_bytes(response.read())
-            for text in response.iter_text() if options.output is None else ():
-                sys.stdout.write(text)
+            while chunk := response.read1():
+                sys.stdout.buffer.write(chunk)
                 sys.stdout.flush()
-    except httpx.TimeoutException:
+    except TimeoutError:
         return TIMED_OUT
     return 0
 

@@ -103,9 +103,8 @@ def install_curl_replacement(work: Path) -> dict[str, str]:
     folder = work / "bin"
     folder.mkdir()
     program = folder / "curl"
-    program.write_text(
-        f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m tests.support.docs.curl "$@"\n', encoding="utf-8"
-    )
+    command = shlex.join([sys.executable, "-IS", str(Path(__file__).with_name("curl.py"))])
+    program.write_text(f'#!/bin/sh\nexec {command} "$@"\n', encoding="utf-8")
     program.chmod(0o755)
     return {"PATH": f"{folder}{os.pathsep}{os.environ['PATH']}"}
 
