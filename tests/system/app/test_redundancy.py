@@ -90,6 +90,8 @@ async def test_standby_counts_only_while_it_follows_closely(
                 await standby.sql("ALTER SYSTEM SET primary_conninfo = ''")
                 await standby.sql("SELECT pg_reload_conf()")
                 await wait_for(config, f"{address} does not follow the primary")
+                only_standby = replace(config.postgres, vault_hosts=(address,))
+                await wait_for(replace(config, postgres=only_standby), "redundancy: there is no primary")
                 await standby.sql("SELECT pg_promote()")
                 await wait_for(config, "2 servers are the primary")
             await wait_for(config, f"PostgreSQL lacks redundancy: {address} does not answer")
@@ -114,7 +116,9 @@ async def test_hanging_member_of_etcd_is_reported_until_it_continues(cluster, tm
 
 async def test_kafka_with_a_missing_copy_or_without_an_answer_is_reported(cluster):
     kafka = cluster.config.kafka
-    await wait_for(replace(cluster.config, kafka=replace(kafka, replication=2)), "1 of 2 copies in sync")
+    with_two_copies = replace(cluster.config, kafka=replace(kafka, replication=2))
+    await wait_for(with_two_copies, "1 of 2 copies in sync")
+    await wait_for(with_two_copies, f"brokers run only at {kafka.bootstrap_servers[0]}")
     silent = replace(kafka, bootstrap_servers=(f"127.0.0.1:{free_port()}",))
     await wait_for(replace(cluster.config, kafka=silent), "Kafka lacks redundancy: no broker answers")
 

@@ -258,6 +258,8 @@ def _remedy(errors: Collection[BaseException]) -> str:
         return "run `veltrix cluster prepare`, or correct the database's name"
     if remedy := next(filter(None, map(ca_remedy, errors)), ""):
         return remedy
+    if any(isinstance(error, NotPrimary) for error in errors):
+        return "if no standby takes over within a minute, check Patroni or your provider, and postgres.hosts"
     return "check that PostgreSQL runs and that postgres.hosts names it"
 
 

@@ -67,6 +67,8 @@ class RedundancyCheck:
         if silent := len(brokers) - await admin.count_responding(brokers):
             yield f"{silent} of {len(brokers)} brokers do not answer"
         copies = self._config.kafka.replication
+        if 0 < len(brokers) < copies:
+            yield f"brokers run only at {', '.join(f'{broker.host}:{broker.port}' for broker in brokers)}"
         for name in (self._kafka.commands, self._kafka.facts):
             topic = await admin.describe_topic(name)
             if topic.in_sync < copies:
@@ -78,15 +80,15 @@ class RedundancyCheck:
             settings = postgres_settings(self._config, "veltrix-check", REGISTRATION_ROLE, vault=is_vault)
             servers = await inspect_servers(settings, limits.PROBE_TIMEOUT_S, query_replication)
             newest_position = max(server.wal_position for server in servers)
+            if (primaries := sum(server.primary for server in servers)) != 1:
+                yield f"{primaries} servers are the primary" if primaries else "there is no primary"
             for server in servers:
                 if server.error:
                     yield f"{server.address} does not answer ({server.error})"
-                elif not server.primary and not server.receives_wal:
+                elif primaries and not server.primary and not server.receives_wal:
                     yield f"{server.address} does not follow the primary"
                 elif newest_position - server.wal_position > limits.STANDBY_LAG_MAX_BYTES:
                     yield f"{server.address} is behind the primary"
-            if (primaries := sum(server.primary for server in servers)) != 1:
-                yield f"{primaries} servers are the primary"
 
     async def _etcd_faults(self) -> AsyncIterator[str]:
         for address in self._config.etcd.endpoints:

@@ -102,6 +102,7 @@ async def test_search_times_out_and_reports_last_error_of_each_host(monkeypatch:
             await find_primary(SETTINGS, SESSION_NAME, BOTH_HOSTS)
     assert "silent:1: did not answer in time; standby:1: standby:1 is not the primary" in str(raised.value)
     assert "postgres.hosts" in str(raised.value)
+    assert "if no standby takes over" in str(raised.value)
     assert hosts.dropped == 1
 
 
