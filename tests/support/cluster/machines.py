@@ -121,11 +121,12 @@ class Machines:
     def _cgroups(self, name):
         """Return a machine's own cgroup paths.
 
-        In shared cgroups, each systemd would stop the others' units.
+        In shared cgroups, each systemd would stop the others' units, and one boot would take all the CPU.
         """
         top = Path("/sys/fs/cgroup")
         mounts = {
             "name=systemd": top / "systemd",
+            "cpu": top / "cpu",
             "": top if (top / "cgroup.procs").exists() else top / "unified",
         }
         memberships = [line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines()]

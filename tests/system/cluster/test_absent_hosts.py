@@ -107,6 +107,14 @@ async def wait_for_redundancy(sale, name):
     )
 
 
+async def wait_until_doctor_allows_a_stop(sale):
+    """The doctor's exit code is no use here, because the simulated provider lists no webhook."""
+    await sale.until(
+        lambda: "one host may be stopped" in sale.site.machines.run(NAMES[0], "veltrix doctor").stdout,
+        "the doctor allowed no stop",
+    )
+
+
 @asynccontextmanager
 async def while_browsers_order(sale, name):
     """Let browsers order through a machine's load balancer. None may see an error page or lose an order."""
@@ -179,7 +187,7 @@ async def test_each_machine_rejoins_by_itself_after_its_wal_is_gone(site, record
 
     await sale.assert_works()
     await assert_backup_has_what_is_written_now(sale)
-    assert "one host may be stopped" in await site.shell("on_one veltrix doctor")
+    await wait_until_doctor_allows_a_stop(sale)
 
 
 async def live_settings(site):
@@ -256,3 +264,4 @@ async def test_updated_cluster_equals_a_new_one_and_reports_a_refusing_bucket_an
         await let_bucket_refuse(sale)
         await swap_in_small_empty_disks(sale)
     await sale.assert_works()
+    await wait_until_doctor_allows_a_stop(sale)
