@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import math
 import threading
 import time
 from collections.abc import AsyncIterator, Iterator
@@ -24,7 +25,7 @@ import pytest
 import time_machine
 
 from tests.support.paths import ROOT
-from tests.support.virtual_loop import VirtualLoop
+from tests.support.virtual_loop import TURN_S, VirtualLoop
 from veltrix.adapters.system import SystemClock
 from veltrix.lab.simulator.loop import SimulatedLoop
 
@@ -161,6 +162,30 @@ class FastSuiteLoop(VirtualLoop):
         if len(self._selector.get_map()) > 1:  # every loop has one socket of its own
             wall_clock.use_real_speed()
         return wall_clock.is_virtual and super()._skip_wait(seconds)
+
+
+@pytest.fixture
+async def idle_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the loop's time pass only while the loop waits, for tests with sockets and short timeouts.
+
+    If client and server share the loop, neither a slow processor nor a busy machine then causes a timeout.
+    """
+    loop = asyncio.get_running_loop()
+    select, now_s = loop._selector.select, loop.time()
+
+    def timed_select(timeout_s: float | None) -> list:
+        nonlocal now_s
+        now_s += TURN_S
+        if ready := select(0):
+            return ready
+        began_s = real_monotonic()
+        ready = select(timeout_s)
+        now_s += min(real_monotonic() - began_s, math.inf if timeout_s is None else timeout_s)
+        return ready
+
+    wall_clock.use_real_speed()
+    monkeypatch.setattr(loop._selector, "select", timed_select)
+    monkeypatch.setattr(type(loop), "time", lambda _: now_s)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -85,6 +85,7 @@ async def test_the_next_relay_replaces_a_faulty_one(fault):
 
 
 @pytest.mark.parametrize("fault", HANGING_FAULTS)
+@pytest.mark.usefixtures("idle_time")
 async def test_each_hanging_relay_times_out_separately(fault):
     with drand_double() as relay:
         relay.fault = fault

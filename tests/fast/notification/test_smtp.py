@@ -360,6 +360,7 @@ async def test_tls_connection_lost_after_the_whole_message_gives_unknown(tmp_pat
     ("step", "sent"),
     [("MAIL", SendOutcome.NOT_SENT), ("RCPT", SendOutcome.NOT_SENT), ("DATA", SendOutcome.UNKNOWN)],
 )
+@pytest.mark.usefixtures("idle_time")
 async def test_hanging_server_times_out_with_the_outcome_for_that_step(step, sent, pipelining):
     mail_server = MailServer(hang=step, pipelining=pipelining)
     async with serving(mail_server) as server, channel_to(server, timeout_s=0.2) as channel:
@@ -381,6 +382,7 @@ async def test_cancelled_send_does_not_corrupt_the_next_one(step, sent, pipelini
         assert server.accepted[-1][CONTENT] == b"Subject: second\r\n\r\n"
 
 
+@pytest.mark.usefixtures("idle_time")
 async def test_send_gives_up_after_waiting_half_its_timeout_for_a_connection():
     """With less time left, a slow server might accept the mail but reply too late."""
     async with (

@@ -56,6 +56,7 @@ async def read_envelope(reader: asyncio.StreamReader) -> bytes:
     return await reader.readuntil(b"DATA\r\n")
 
 
+@pytest.mark.usefixtures("idle_time")
 async def test_envelope_is_pipelined_and_the_message_waits_for_354():
     sent_too_early: list[bytes] = []
 

@@ -61,6 +61,7 @@ async def test_mails_arrive_once_after_a_temporary_smtp_refusal(stores, step, re
 
 
 @pytest.mark.parametrize(("fault", "times"), [("drop", 2), ("hang", 1)])
+@pytest.mark.usefixtures("idle_time")
 async def test_mail_with_an_unknown_outcome_is_retried_with_the_same_message_id(stores, fault, times):
     """A server that drops the connection has stored the mail, so it arrives twice. One that hangs has not."""
     server = MailServer()

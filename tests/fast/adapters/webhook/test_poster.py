@@ -60,7 +60,7 @@ async def poster():
 
 
 @pytest.fixture
-async def short_timeout_poster():
+async def short_timeout_poster(idle_time):
     """A poster with a three-second timeout, for receivers that never respond."""
     webhook_poster = WebhookPoster(LOOPBACK, timeout_s=3.0)
     yield webhook_poster
@@ -273,6 +273,7 @@ async def test_name_resolution_counts_towards_timeout(monkeypatch):
     assert remaining_timeouts_s[0] <= limits.OUTBOUND_TIMEOUT_S - 0.15
 
 
+@pytest.mark.usefixtures("idle_time")
 async def test_post_is_not_sent_when_no_connection_is_free_in_time(monkeypatch):
     monkeypatch.setattr(limits, "OUTBOUND_CONNECTIONS_PER_HOST", 1)
     monkeypatch.setattr(limits, "OUTBOUND_CONNECT_S", 0.3)
@@ -313,6 +314,7 @@ async def test_post_is_not_sent_when_tls_handshake_fails(poster):
     assert receiver.requests == []
 
 
+@pytest.mark.usefixtures("idle_time")
 async def test_post_requires_trusted_certificate_for_the_host(poster, tls_receiver):
     url, authority, arrived = tls_receiver
     attempt = await poster.post(make_post(url))

@@ -234,6 +234,7 @@ async def test_an_error_page_fails_the_run(path, message):
     assert message in failed_checks(report)["error pages"]
 
 
+@pytest.mark.usefixtures("idle_time")
 async def test_unresponsive_server_is_reported_as_unanswered_after_the_timeout():
 
     async def silent(scope, receive, send):

@@ -110,6 +110,7 @@ async def test_overtaking_is_detected_without_the_reference_model(pools):
     assert any("although" in example or "while offset" in example for example in examples), examples
 
 
+@pytest.mark.usefixtures("idle_time")
 async def test_hanging_requests_time_out_and_count_as_unanswered():
     async with serving(Faults(hang=10)) as (_, url):
         options = LoadOptions(url=url, api_key=KEY, registrants=40, capacity=60, mix=MIX, timeout_s=0.3)
@@ -128,6 +129,7 @@ async def test_decision_after_202_is_fetched_and_checked_but_counts_as_unanswere
     assert all(attempt.latency_ns is None for attempt in undecided)
 
 
+@pytest.mark.usefixtures("idle_time")
 async def test_request_that_is_never_decided_only_counts_as_unanswered():
     async with serving(Faults(undecided=10, undecided_forever=True)) as (_, url):
         options = LoadOptions(url=url, api_key=KEY, registrants=40, capacity=60, mix=MIX, timeout_s=0.3)

@@ -60,6 +60,7 @@ def failed_checks(report) -> dict[str, int]:
         (Faults(hang=40), Outcome.TIMED_OUT),
     ],
 )
+@pytest.mark.usefixtures("idle_time")
 async def test_unanswered_request_is_retried_with_the_same_key(faults, outcome):
     async with serving(faults) as (server, url), second_listener(server) as (_, second):
         report = await run_load_test(server, url, (second,), timeout_s=0.5)

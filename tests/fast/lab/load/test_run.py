@@ -179,6 +179,7 @@ def test_the_file_limit_is_raised_to_the_hard_one():
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft_limit, hard_limit))
 
 
+@pytest.mark.usefixtures("idle_time")
 async def test_run_ends_with_unanswered_requests_when_the_server_dies():
     async with serving() as (server, url):
         post = server.post
