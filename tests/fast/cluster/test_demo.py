@@ -110,6 +110,7 @@ async def test_slow_recovery_is_reported_for_its_own_fault_and_the_demo_passes(p
     assert verdicts(recording) == ["PASS", "PASS", "SLOW", "PASS", "PASS", "PASS"]
     assert recording.row(recording.phases[2])[:2] == ["Kafka leader killed", "40 s"]
     assert recording.verdict.startswith("PASS")
+    assert recording.verdict.endswith("Slower than the goal: Kafka leader killed.")
 
 
 async def test_recovery_that_never_comes_ends_the_faults_and_fails(play):
@@ -158,6 +159,15 @@ async def test_live_view_shows_leaders_dead_nodes_figures_and_alerts(play):
         "0 with an error",
     ):
         assert part in text
+
+
+async def test_live_view_counts_the_wait_of_a_buyer_who_has_no_ticket_yet():
+    recording = MadeUpCluster().recording
+    recording.visits.append(Visit(0, None, "en", 1, "ticket", False, arrived_ns=int(time.monotonic() * 1e9)))
+    await asyncio.sleep(17)
+    console = Console(file=io.StringIO(), width=80)
+    console.print(View(PLAN, recording, console).panel())
+    assert re.search(r"Longest wait +17.0 s", console.file.getvalue())
 
 
 async def test_alert_is_logged_once_for_each_state_and_does_not_end_when_prometheus_fails():

@@ -73,6 +73,11 @@ class Visit:
     log: list[tuple[Step, str, str, int]] | None = None
     """The step, method, URL and status of each request. Only a few visits keep a log."""
 
+    @property
+    def is_waiting(self) -> bool:
+        """Whether the visitor has arrived, has no result yet, and is not at the payment provider."""
+        return self.arrived_ns > 0 and self.result is None and len(self.provider_ns) % 2 == 0
+
 
 @dataclass(frozen=True, slots=True)
 class VisitorSettings:
@@ -158,9 +163,9 @@ class Visitor:
         if self._settings.pay is None:
             self._record_result(Result.UNPAID)
             return None
-        reached_ns = time.monotonic_ns()
+        self._visit.provider_ns += (time.monotonic_ns(),)
         return_url = await self._settings.pay(self._browser.address)
-        self._visit.provider_ns += (reached_ns, time.monotonic_ns())
+        self._visit.provider_ns += (time.monotonic_ns(),)
         return await self._browser.open(Step.PAYMENT, return_url)
 
     def _record_result(self, result: Result | None, at_ns: int = 0) -> None:

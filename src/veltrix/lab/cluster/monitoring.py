@@ -42,7 +42,7 @@ MAIN_QUERIES: Final = {
     "decisions/s": "sum(irate(veltrix_decisions_total[15s]))",
     "undecided": "sum(max by (partition) (veltrix_undecided_estimate))",
     "mails/s": 'sum(irate(veltrix_notice_attempts_total{outcome="accepted"}[15s]))',
-    "processes up": 'sum(up{job="veltrix"})',
+    "services up": 'sum(up{job="veltrix"})',
 }
 """The queries that show a fault best, by their unit."""
 _PORTS_FILE: Final = "watching.json"

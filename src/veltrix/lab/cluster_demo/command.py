@@ -44,7 +44,6 @@ class ClusterDemo:
         self._cluster = _new_cluster(tools)
         self._monitoring = Monitoring(self._cluster)
         self._recording = Recording()
-        self._sign_in_note = ""
         self._view = View(self._cluster.plan, self._recording, console)
 
     def run(self) -> bool:
@@ -77,7 +76,7 @@ class ClusterDemo:
                 )
                 tasks += map(group.create_task, watchers)
                 try:
-                    await self._play(Sale(stage, event, context, recording))
+                    await self._play(stage, Sale(stage, event, context, recording))
                 finally:
                     for task in tasks:
                         task.cancel()
@@ -86,9 +85,9 @@ class ClusterDemo:
         """Start the monitoring, open the event, and show their addresses. Return the event's id."""
         recording = self._recording
         recording.announce("Starting the monitoring, and opening an event")
-        problems, sign_in_path, event = await asyncio.gather(
+        problems, _, event = await asyncio.gather(
             in_thread(self._monitoring.up, recording.show_progress),
-            asyncio.to_thread(new_sign_in_path, stage.cluster),
+            self._note_sign_in_link(stage),
             open_paid_event(stage, slug=_SLUG, title="The show must go on"),
         )
         if problems:
@@ -96,23 +95,27 @@ class ClusterDemo:
         recording.hints = {
             "Shop": f"{stage.url}/e/{ORGANIZER}/{_SLUG}",
             "Graphs": self._monitoring.graphs_url(),
+            "Mails": f"not sent, but written to {DIRECTORY}/spool",
         }
-        # The live view would break this link into two lines.
-        self._sign_in_note = f"Console: {stage.url}{sign_in_path}"
         for label, url in recording.hints.items():
             recording.note(f"{label}: {url}")
-        recording.note(self._sign_in_note)
         return event
 
-    async def _play(self, sale: Sale) -> None:
+    async def _note_sign_in_link(self, stage: Stage) -> None:
+        """Log a new single-use link, which the live view would break into two lines."""
+        path = await asyncio.to_thread(new_sign_in_path, stage.cluster)
+        self._recording.note(f"Console: {stage.url}{path}")
+
+    async def _play(self, stage: Stage, sale: Sale) -> None:
         recording = self._recording
         await sale.play()
         write_report(recording, DIRECTORY)
         if recording.failures or not sys.stdout.isatty():
             return
         self._print_result()
-        recording.note(self._sign_in_note)
-        recording.hints["Kill a node"] = f"{_PROGRAM} cluster kill etcd-1 -d {DIRECTORY}"
+        await self._note_sign_in_link(stage)
+        broker = recording.leader(Kind.KAFKA)
+        recording.hints["Kill a node"] = f"{_PROGRAM} cluster kill {broker} -d {DIRECTORY}"
         recording.hints["Revive all"] = f"{_PROGRAM} cluster up -d {DIRECTORY}"
         recording.announce("Passed. Your turn: buy a ticket, and kill a node from another terminal")
         await sale.sell(recording.rate_per_s)

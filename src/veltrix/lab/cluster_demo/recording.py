@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Final
 
@@ -110,6 +110,11 @@ class Recording:
             if visit.result is Result.TICKET:
                 waits_s[visit.seen_ns // 10**9].append(longest_wait_s([visit]))
         return waits_s
+
+    def longest_current_wait_s(self) -> float:
+        """Return the longest wait so far among the buyers who have no result yet."""
+        now_ns = int(time.monotonic() * 1e9)
+        return longest_wait_s([replace(visit, seen_ns=now_ns) for visit in self.visits if visit.is_waiting])
 
     def row(self, phase: Phase) -> list[str]:
         """Return the `COLUMNS` of a phase. A buyer counts when the ticket appeared, or else on arrival."""

@@ -155,6 +155,8 @@ class Sale:
                 "PASS: every buyer has a ticket and its mail, and saw no error page. No order is lost or "
                 f"doubled. The audit replayed {report['commands']:,} commands, and found no difference."
             )
+            if slow := [phase.title for phase in recording.phases if recording.row(phase)[-1] == "SLOW"]:
+                recording.verdict += f" Slower than the goal: {', '.join(slow)}."
 
 
 async def _wait_for(what: str, has_happened: Callable[[], bool], timeout_s: float = PATIENCE_S) -> None:

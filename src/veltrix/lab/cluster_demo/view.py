@@ -106,6 +106,7 @@ class View:
         history = [tickets[second] for second in range(now_s - _HISTORY_S, now_s)]
         counts = [len(waits_s) for waits_s in history]
         longest_s = [max(waits_s, default=0) for waits_s in history]
+        wait_s = max(*longest_s[-_RECENT_S:], recording.longest_current_wait_s())
         served = sum(map(len, tickets.values()))
         under_way = sum(visit.result is None for visit in recording.visits)
         failed = len(recording.visits) - served - under_way
@@ -114,7 +115,7 @@ class View:
             for name, state in recording.alerts.items()
         )
         grid.add_row("Tickets", f"[green]{_bars(counts)}[/] {sum(counts[-_RECENT_S:]) / _RECENT_S:5.1f}/s")
-        grid.add_row("Longest wait", f"[yellow]{_bars(longest_s)}[/] {max(longest_s[-_RECENT_S:]):5.1f} s")
+        grid.add_row("Longest wait", f"[yellow]{_bars(longest_s)}[/] {wait_s:5.1f} s")
         grid.add_row("Buyers", f"{served:,} with a ticket, {under_way} ordering, {failed} with an error")
         grid.add_row(
             "Prometheus", ", ".join(f"{value:.0f} {unit}" for unit, value in recording.figures.items())
