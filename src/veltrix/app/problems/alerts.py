@@ -22,8 +22,8 @@ from veltrix.ports.errors import PortError
 _log = get_logger("problems")
 
 MANUAL_PAGES: Final = {
-    ProblemKind.BACKUP_FAILED: "operators/backup.md#back-up-one-machine",
-    ProblemKind.BACKUP_OLD: "operators/backup.md#back-up-one-machine",
+    ProblemKind.BACKUP_FAILED: "operators/backup.md#back-up-and-restore",
+    ProblemKind.BACKUP_OLD: "operators/backup.md#back-up-and-restore",
     ProblemKind.BACKUP_GAP: "operators/backup.md#if-the-repository-fails",
     ProblemKind.REDUNDANCY: "operators/cluster.md#stop-a-machine",
     ProblemKind.CERTIFICATE: "runbooks.md#veltrixcertificateexpires",
