@@ -110,7 +110,7 @@ async def test_slow_recovery_is_reported_for_its_own_fault_and_the_demo_passes(p
     assert verdicts(recording) == ["PASS", "PASS", "SLOW", "PASS", "PASS", "PASS"]
     assert recording.row(recording.phases[2])[:2] == ["Kafka leader killed", "40 s"]
     assert recording.verdict.startswith("PASS")
-    assert recording.verdict.endswith("Slower than the goal: Kafka leader killed.")
+    assert recording.verdict.endswith("Phases with a wait above the goal: Kafka leader killed.")
 
 
 async def test_recovery_that_never_comes_ends_the_faults_and_fails(play):

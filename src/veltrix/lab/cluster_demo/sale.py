@@ -156,7 +156,7 @@ class Sale:
                 f"doubled. The audit replayed {report['commands']:,} commands, and found no difference."
             )
             if slow := [phase.title for phase in recording.phases if recording.row(phase)[-1] == "SLOW"]:
-                recording.verdict += f" Slower than the goal: {', '.join(slow)}."
+                recording.verdict += f" Phases with a wait above the goal: {', '.join(slow)}."
 
 
 async def _wait_for(what: str, has_happened: Callable[[], bool], timeout_s: float = PATIENCE_S) -> None:
