@@ -290,7 +290,7 @@ class Relay:
 
 
 def _may_store_personal_data(fact: Fact) -> bool:
-    """Return whether the fact is a change that can add a key, unlike the many checkouts and refunds."""
+    """Return whether the fact may store personal data under a new key. Checkouts and refunds never do."""
     return fact.kind is FactKind.REGISTRATION_CHANGED and fact.reason not in (PAYMENT_OPENED, REFUND_PROGRESS)
 
 

@@ -97,8 +97,8 @@ class ClusterDemo:
             "Graphs": self._monitoring.graphs_url(),
             "Mails": f"not sent, but written to {DIRECTORY}/spool",
         }
-        for label, url in recording.hints.items():
-            recording.note(f"{label}: {url}")
+        for label, hint in recording.hints.items():
+            recording.note(f"{label}: {hint}")
         return event
 
     async def _note_sign_in_link(self, stage: Stage) -> None:
