@@ -34,12 +34,13 @@ PLATFORM = "veltrix"
 VAULT = "veltrix_vault"
 _EMPTY_TABLES_SQL = """
 DELETE FROM ledger.partitions; DELETE FROM ledger.events; DELETE FROM ledger.counters;
-DELETE FROM ledger.pools; DELETE FROM ledger.registrations; DELETE FROM ledger.seats;
-DELETE FROM ledger.decisions; DELETE FROM ledger.facts; DELETE FROM ledger.published;
+DELETE FROM ledger.pools; DELETE FROM ledger.seats;
+DELETE FROM ledger.published;
 DELETE FROM ledger.spots;
 DELETE FROM ledger.guests;
 DELETE FROM notification.positions; DELETE FROM notification.mail_usage;
-TRUNCATE notification.notices;  -- deleted rows would stay in the indexes, and affect the next test's claims
+-- Deleted rows would stay in indexes and statistics, and affect the next test's plans.
+TRUNCATE notification.notices, ledger.registrations, ledger.decisions, ledger.facts;
 DELETE FROM notification.jobs; DELETE FROM notification.holds;
 DELETE FROM registration.api_keys; DELETE FROM notification.attempts; DELETE FROM notification.targets;
 DELETE FROM notification.bounces; DELETE FROM outreach.endpoints; DELETE FROM outreach.suppressions;

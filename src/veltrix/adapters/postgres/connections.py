@@ -93,6 +93,7 @@ class Link:
     recency: Recency
     generation: int = 0
     server_warning: str = ""
+    last_call_s: float = 0
 
     def drop(self) -> None:
         """Close the socket at once, without asking the server to cancel what it is doing."""

@@ -42,6 +42,12 @@ Work = Callable[[Connection], Awaitable[T]]
 BACKOFF_MIN_S: Final = 0.05
 BACKOFF_MAX_S: Final = 0.1
 """Longest pause between two searches for the primary. Each search lasts `connect_timeout_s`."""
+SLOW_CALL_S: Final = 0.25
+"""After a call this slow, its connection plans all queries again.
+
+A plan that was made for a nearly empty table may read the whole table. PostgreSQL keeps the plan until
+autovacuum analyzes the table, which can be a minute after a rush has filled it.
+"""
 
 
 class Postgres:
@@ -201,6 +207,8 @@ class Postgres:
         link.server_warning, waited_s = "", stopwatch.seconds()
         timer = asyncio.get_running_loop().call_later(self.settings.answer_timeout_s, link.drop)
         try:
+            if link.last_call_s >= SLOW_CALL_S:
+                await link.connection.execute("DISCARD PLANS")
             result = await work(link.connection)
         except Exception as error:
             translated = self._handle_error(link, error, writing=writing)
@@ -209,8 +217,9 @@ class Postgres:
             raise translated from error
         finally:
             timer.cancel()
+            link.last_call_s = stopwatch.seconds() - waited_s
             self._release(link)
-            self._meters.called(writing, waited_s, stopwatch.seconds() - waited_s)
+            self._meters.called(writing, waited_s, link.last_call_s)
         if writing and link.server_warning:
             self._meters.call_failed(unknown=True)
             raise OutcomeUnknown(f"committed only on the primary: {link.server_warning}")

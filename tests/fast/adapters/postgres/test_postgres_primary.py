@@ -49,12 +49,12 @@ class FakeHosts:
         if address[0] == "silent":
             await asyncio.sleep(1.0)
             raise TimeoutError
-        connection = SimpleNamespace(is_closed=lambda: False, is_in_transaction=lambda: False)
+        connection = SimpleNamespace(
+            is_closed=lambda: False, is_in_transaction=lambda: False, execute=AsyncMock(), terminate=self.drop
+        )
         await asyncio.sleep(0.02)
         # PostgreSQL increments the timeline with each promotion, so this is the second primary.
-        return SimpleNamespace(
-            recency=Recency(system=1, timeline=2), drop=self.drop, connection=connection, address=address
-        )
+        return connections.Link(connection, address, Recency(system=1, timeline=2))
 
     async def require_primary(self, link: Any, oldest: Recency) -> None:
         self.checks += 1
@@ -135,6 +135,9 @@ class SlowConnection:
 
     def is_in_transaction(self) -> bool:
         return False
+
+    async def execute(self, statement: str) -> None:
+        pass
 
     async def fetch(self, *_: object) -> list[Any]:
         with suppress(TimeoutError):

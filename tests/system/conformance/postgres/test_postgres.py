@@ -40,6 +40,7 @@ from veltrix.adapters.memory import MemoryCluster, MemoryVault
 from veltrix.adapters.postgres import Postgres, PostgresLedger, queries
 from veltrix.adapters.postgres.connections import ANY_RECENCY, connect, find_primary
 from veltrix.adapters.postgres.roles import PROCESSING, REGISTRATION
+from veltrix.adapters.postgres.server import SLOW_CALL_S
 from veltrix.adapters.postgres.tables import PostgresTables
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.lab.cluster.postgres import start_command
@@ -529,6 +530,29 @@ async def test_page_of_facts_reads_about_as_many_blocks_with_ten_times_the_data(
             assert result["Plan"]["Actual Rows"] == 50
             blocks.append(result["Plan"]["Shared Hit Blocks"] + result["Plan"]["Shared Read Blocks"])
     assert blocks[1] <= 1.5 * blocks[0]
+
+
+async def test_plan_for_an_empty_table_is_replaced_after_a_slow_call(server: PostgresServer):
+    """For a table that it knows to be empty, PostgreSQL plans to read a whole index."""
+
+    async def rows_read_in_vain(connection) -> int:
+        (result,) = json.loads(await connection.fetchval("EXPLAIN (ANALYZE, FORMAT JSON) EXECUTE find('7')"))
+        return result["Plan"]["Plans"][0].get("Rows Removed by Filter", 0)
+
+    settings = replace(settings_of(server, PROCESSING), pool_max=1, **LONG_TIMEOUTS)
+    pool = await Postgres.open(settings)
+    async with superuser(server) as admin:
+        await admin.execute("VACUUM ANALYZE ledger.decisions, ledger.facts")
+        plan = f"PREPARE find AS {queries._DECISION}; EXECUTE find('7')"
+        await pool.read(lambda connection: connection.execute(plan))
+        await admin.execute("""
+            INSERT INTO ledger.decisions
+            SELECT 0, seq, seq, 0, 1, '', '', '', '', '', '', '', NULL, NULL, '', seq, 1
+            FROM generate_series(1, 5000) AS seq
+        """)
+    await pool.read(lambda connection: connection.execute(f"SELECT pg_sleep({SLOW_CALL_S})"))
+    assert await pool.read(rows_read_in_vain) == 0
+    await pool.close()
 
 
 async def _can_read(ledger: ClosingLedger) -> bool:
