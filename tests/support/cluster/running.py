@@ -125,6 +125,7 @@ class Cluster:
             hosts = ["{postgres.host}:{postgres.port}"]
             database = "{name}"
             vault_database = "{name}_vault"
+            connect_timeout = "4 s"  # a login can exceed the default on a busy machine
             [etcd]
             endpoints = ["{etcd}"]
             prefix = "/{name}"

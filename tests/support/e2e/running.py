@@ -20,6 +20,7 @@ import psutil
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.engines import unavailable
 from tests.support.processes import Process, veltrix
+from veltrix.domain import limits
 
 EVENT = {
     "slug": "autumn",
@@ -260,8 +261,11 @@ def key_of(number: int) -> str:
 
 
 async def wait_for_notices(organizer: httpx.AsyncClient, channel: str, people: int) -> list[dict[str, Any]]:
-    """Wait until a channel has exactly `people` notices, all accepted, and return their details."""
-    async with asyncio.timeout(HANG_TIMEOUT_S):
+    """Wait until a channel has exactly `people` notices, all accepted, and return their details.
+
+    On a busy machine, a second attempt can outlast a test's short lease. The third follows minutes later.
+    """
+    async with asyncio.timeout(HANG_TIMEOUT_S + sum(limits.WEBHOOK_RETRY_S[:3])):
         while True:
             response = await organizer.get("/v1/notices", params={"channel": channel, "limit": 100})
             assert response.status_code == 200, response.text

@@ -16,6 +16,7 @@ import httpx
 from cryptography.hazmat.primitives.asymmetric import ec
 from PIL import Image
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.console.browsing import Browser
 from tests.support.filling.platform import RemotePlatform, send
 from tests.support.platform import new_idempotency_key
@@ -119,7 +120,7 @@ async def _linked_account(browser: Browser) -> None:
     await browser.open("/console/account")
     page = await send(browser, {}, "/console/account/openid")
     address = html.unescape(re.findall(r'href="(http[^"]+/authorize[^"]+)"', page)[0])
-    async with httpx.AsyncClient(trust_env=False) as client:
+    async with httpx.AsyncClient(trust_env=False, timeout=HANG_TIMEOUT_S) as client:
         callback = httpx.URL((await client.get(address)).headers["location"])
     assert "Example ID" in await browser.open(callback.raw_path.decode())
 

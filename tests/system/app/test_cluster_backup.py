@@ -45,7 +45,10 @@ async def test_a_missing_or_old_backup_is_reported(cluster):
     await cluster.sql(f"UPDATE ledger.events SET created_ms = created_ms - {3 * limits.DAY_MS}")
     assert "no base backup" in (await problems(cluster.config))["backup_old"]
     url = await cluster.run("registration")
-    async with httpx.AsyncClient(trust_env=False) as client, asyncio.timeout(HANG_TIMEOUT_S):
+    async with (
+        httpx.AsyncClient(trust_env=False, timeout=HANG_TIMEOUT_S) as client,
+        asyncio.timeout(HANG_TIMEOUT_S),
+    ):
         while "no base backup" not in (await client.get(f"{url}/readyz")).text:  # noqa: ASYNC110 - no signal
             await asyncio.sleep(0.1)
     managed = replace(cluster.config.postgres, monitor_backup=False)

@@ -22,6 +22,7 @@ import httpx
 import pytest
 
 from tests.payment_doubles.stripe import KEY
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import ServerProcess, until
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.observability.chat import Chat
@@ -97,7 +98,7 @@ class Machine:
     async def reports(self, kind, words):
         """Count the messages with `words` in `doctor` and in `top`, and read the metric for `kind`."""
         rows = problems([await asyncio.to_thread(fetch, self.url)], [])
-        async with httpx.AsyncClient(trust_env=False) as http:
+        async with httpx.AsyncClient(trust_env=False, timeout=HANG_TIMEOUT_S) as http:
             metrics = (await http.get(f"{self.url}/metrics")).text
         return (
             sum(

@@ -56,7 +56,9 @@ async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Clust
     headers = {"authorization": f"Bearer {key}"}
     async with (
         asyncio.timeout(HANG_TIMEOUT_S),
-        httpx.AsyncClient(base_url=registration.base_url, headers=headers, trust_env=False) as client,
+        httpx.AsyncClient(
+            base_url=registration.base_url, headers=headers, trust_env=False, timeout=HANG_TIMEOUT_S
+        ) as client,
     ):
         statuses: list[str] = []
         while statuses[:1] != ["expired"]:

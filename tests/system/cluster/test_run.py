@@ -93,7 +93,7 @@ async def test_notices_are_resent_after_workers_are_killed_before_acknowledgemen
     async with (
         serving(server),
         running_receiver(hang) as receiver,
-        httpx.AsyncClient(trust_env=False) as organizer,
+        httpx.AsyncClient(trust_env=False, timeout=HANG_TIMEOUT_S) as organizer,
     ):
         with cluster.file.open("a", encoding="utf-8") as file:
             file.write(NOTIFICATION_CONFIG.format(port=server.port))
@@ -112,7 +112,7 @@ async def test_notices_are_resent_after_workers_are_killed_before_acknowledgemen
         await asyncio.gather(*(worker.end(signal.SIGKILL) for worker in workers))
         server.mute, receiver.behaviour = False, accept
         server.release.set()
-        await cluster.start("notification")
+        await cluster.start("notification", VELTRIX_NOTIFICATION_LEASE="60 s")
         deliveries = [
             delivery
             for channel in ("email", "webhook")

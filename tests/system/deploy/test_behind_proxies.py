@@ -9,6 +9,7 @@ import httpx
 import pytest
 
 from tests.support.browser import browser
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.console.browsing import running_console
 from tests.support.console.door_page import scan, wait_on_page
 from tests.support.deploy.nginx import nginx, replace_all
@@ -49,7 +50,7 @@ def proxy(request, tmp_path):
     def is_ready():
         """The proxy hides `/metrics`, so it answers this path even without a backend."""
         with suppress(httpx.TransportError):
-            return httpx.get(f"{url}/metrics", trust_env=False).status_code == 404
+            return httpx.get(f"{url}/metrics", trust_env=False, timeout=HANG_TIMEOUT_S).status_code == 404
 
     with running(
         request.param(tmp_path, port, f"127.0.0.1:{backend_port}"), tmp_path / "proxy.log"

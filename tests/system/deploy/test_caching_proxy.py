@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 import httpx
 
 from tests.support.browser import browser
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.deploy.nginx import nginx
 from tests.support.draws import open_draw
 from tests.support.engines import free_port, running
@@ -150,7 +151,7 @@ async def test_restart_neither_loses_nor_duplicates_an_order(tmp_path):
     settings = fast_settings(base_url=f"http://127.0.0.1:{port}", queue_shown_after_s=60)
     async with (
         running_platform(settings) as platform,
-        httpx.AsyncClient(base_url=url, trust_env=False) as client,
+        httpx.AsyncClient(base_url=url, trust_env=False, timeout=HANG_TIMEOUT_S) as client,
     ):
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         with (

@@ -10,6 +10,7 @@ from email.policy import default
 import httpx
 import pytest
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.certificates import Authority
 from tests.support.deploy.nginx import nginx, replace_all
 from tests.support.e2e.running import ServerProcess, key_of, person, until
@@ -152,7 +153,9 @@ def test_a_proxy_logs_no_private_link_while_veltrix_is_down(tmp_path, proxy):
 
     def has_failed():
         try:
-            response = httpx.post(url, headers={"referer": url}, verify=tls_context, trust_env=False)
+            response = httpx.post(
+                url, headers={"referer": url}, verify=tls_context, trust_env=False, timeout=HANG_TIMEOUT_S
+            )
         except httpx.TransportError:
             return False
         return response.status_code in (502, 503)

@@ -13,6 +13,7 @@ import psutil
 import pytest
 from rich.console import Console
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.load.demo import LIMIT_S, run
 from veltrix.lab import demo
 from veltrix.lab.load import platform
@@ -47,7 +48,7 @@ def test_demo_passes_traces_a_registration_and_prints_a_working_sign_in_link(tmp
 
     def open_sign_in_link(platform):
         link = re.search(r"http\S+/console/sign-in/\S+", console.file.getvalue()).group()
-        with httpx.Client(follow_redirects=True) as browser:
+        with httpx.Client(follow_redirects=True, timeout=HANG_TIMEOUT_S) as browser:
             pages.append(browser.post(link, data={"press": "Sign in"}).text)
 
     monkeypatch.setattr(demo, "_wait_until_interrupted", open_sign_in_link)
