@@ -17,6 +17,8 @@ from tests.support.engines import free_port, listens, running
 from tests.support.programs import PATH, installed, program
 
 _ACCESS_KEY, _SECRET = "tickets", "only-$for-tests"
+_SFTP_CONNECTIONS_MAX = 10
+"""The limit of a Hetzner Storage Box."""
 
 
 def path_with_old_litestream() -> str:
@@ -34,9 +36,11 @@ def replica_settings(url: object, **overrides: object) -> dict[str, str]:
 class S3:
     """SeaweedFS behind a TCP proxy, which can drop all connections to simulate an outage."""
 
-    def __init__(self, server_port: int, sftp_settings: dict[str, str]) -> None:
+    def __init__(self, server_port: int, sftp_port: int, sftp_settings: dict[str, str]) -> None:
         self.sftp_settings = sftp_settings
         self._server_port = server_port
+        self._sftp_port = sftp_port
+        self._sftp_clients: set[asyncio.StreamReader] = set()
         self.port = free_port()
         self.is_down = False
         self.requests = 0
@@ -45,9 +49,19 @@ class S3:
         url = f"s3://replicas/{path}?endpoint=http://127.0.0.1:{self.port}&region=us-east-1"
         return replica_settings(url, access_key_id=_ACCESS_KEY, password=_SECRET)
 
-    async def relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        server_reader, server_writer = await asyncio.open_connection("127.0.0.1", self._server_port)
+    async def relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int = 0) -> None:
+        server_reader, server_writer = await asyncio.open_connection("127.0.0.1", port or self._server_port)
         await asyncio.gather(self._copy(reader, server_writer), self._copy(server_reader, writer))
+
+    async def relay_sftp(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._sftp_clients = {
+            client for client in self._sftp_clients if not (client.at_eof() or client.exception())
+        }
+        with closing(writer):
+            if len(self._sftp_clients) < _SFTP_CONNECTIONS_MAX:
+                self._sftp_clients.add(reader)
+                await self.relay(reader, writer, self._sftp_port)
+                self._sftp_clients.discard(reader)
 
     async def _copy(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with closing(writer), suppress(OSError):
@@ -67,7 +81,7 @@ async def running_s3_server(parent: Path) -> AsyncIterator[S3]:
     services = ("master", "volume", "filer", "s3")
     ports = {f"{service}.port{kind}": free_port() for service in services for kind in ("", ".grpc")}
     ports["sftp.port"] = free_port()
-    sftp = _sftp_login(directory, ports["sftp.port"])
+    sftp = _sftp_login(directory, sftp_proxy_port := free_port())
     command = [
         *(program("weed"), "-logtostderr", "server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"),
         *(f"-dir={directory}", f"-s3.config={directory}/s3.json", "-s3.port.iceberg=0", "-master.peers=none"),
@@ -82,8 +96,11 @@ async def running_s3_server(parent: Path) -> AsyncIterator[S3]:
         async with httpx.AsyncClient(trust_env=False, timeout=60) as filer:
             first_file = f"http://127.0.0.1:{ports['filer.port']}/buckets/replicas/first"
             (await filer.put(first_file, content=b"creates the bucket")).raise_for_status()
-        storage = S3(ports["s3.port"], sftp)
-        with closing(await asyncio.start_server(storage.relay, "127.0.0.1", storage.port)):
+        storage = S3(ports["s3.port"], ports["sftp.port"], sftp)
+        with (
+            closing(await asyncio.start_server(storage.relay, "127.0.0.1", storage.port)),
+            closing(await asyncio.start_server(storage.relay_sftp, "127.0.0.1", sftp_proxy_port)),
+        ):
             yield storage
 
 

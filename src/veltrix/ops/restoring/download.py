@@ -178,6 +178,7 @@ def _download_other_databases(litestream: Litestream, staging: Path, step: Step)
         litestream.restore(name, staging / name, later[0] if name == VAULT or not earlier else earlier[0])
 
     names = litestream.files.keys() - {LOG}
-    with ThreadPoolExecutor() as pool:
+    in_turn = any(file.storage.has_few_connections for file in litestream.files.values())
+    with ThreadPoolExecutor(max_workers=1 if in_turn else None) as pool:
         for done, _ in enumerate(pool.map(fetch, names), 1):
             step("Downloading", done, len(names))

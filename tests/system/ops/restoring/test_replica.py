@@ -122,7 +122,7 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
         assert exit_code == 0
 
 
-async def test_a_machine_that_dies_is_restored_over_sftp(tmp_path):
+async def test_rehearsal_and_restore_work_with_ten_sftp_connections(tmp_path):
     async with (
         running_s3_server(tmp_path) as storage,
         running_machine(tmp_path, storage.sftp_settings) as machine,
@@ -131,6 +131,7 @@ async def test_a_machine_that_dies_is_restored_over_sftp(tmp_path):
         event = await machine.open_event(key)
         await machine.order(event, 1)
         await machine.wait_until_replicated()
+        assert (await machine.empty_clone("trial").restore("--trial"))["verdict"] == "PASS"
         await machine.crash_and_wipe()
         await machine.restore()
         await machine.start()

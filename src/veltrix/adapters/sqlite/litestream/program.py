@@ -131,6 +131,8 @@ class Litestream:
         return ["litestream", command, "-config", str(config), "-no-expand-env"]
 
     def _run(self, command: str, name: str, timeout_s: float | None, *options: str) -> str:
+        for file in self.files.values():  # two storages may share an account
+            file.storage.yield_connection()
         with self._config_file() as config:
             return _output([*self._command(command, config), *options, str(self.files[name].path)], timeout_s)
 

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from io import BytesIO
 from pathlib import Path, PurePosixPath
-from socket import create_connection
+from socket import SHUT_RDWR, create_connection, socket
 from typing import IO, TYPE_CHECKING, Any, Final
 from urllib.parse import parse_qsl, unquote, urlsplit
 
@@ -40,6 +40,7 @@ class Storage(ABC):
     """A destination. Paths are relative to `url`. Methods block, and raise `Unavailable`."""
 
     level_folder = "ltx/{}"  # where Litestream stores the files of a compaction level
+    has_few_connections = False
 
     def __init__(self, url: str, login: dict[str, str | None] | None = None) -> None:
         """Set up the destination. The keys of `login` are names of Litestream settings."""
@@ -61,6 +62,12 @@ class Storage(ABC):
         """Close the connection. The next request opens another one."""
         self._client = None
         self._connection.close()
+
+    def yield_connection(self) -> None:
+        """Make room for the connection of a Litestream command."""
+        if self.has_few_connections:
+            with self._lock:
+                self.close()
 
     @abstractmethod
     def prepare(self, folder: str, *, is_new: bool) -> None:
@@ -131,6 +138,8 @@ class DirectoryStorage(Storage):
 
 
 class SftpStorage(Storage):
+    has_few_connections = True  # Hetzner admits ten, of which a running server holds nine
+
     def prepare(self, folder: str, *, is_new: bool) -> None:
         with self._request(folder) as (client, path):
             for directory in map(str, (*reversed(PurePosixPath(path).parents), path)):
@@ -189,6 +198,7 @@ class SftpStorage(Storage):
             raise Unavailable("host_key is not a public key; copy a line from ssh-keyscan")
         connection = create_connection((url.hostname, url.port or 22), limits.REPLICA_SILENCE_S)
         transport = self._connection.enter_context(closing(Transport(connection)))
+        self._connection.callback(_disconnect, connection)
         transport.connect(
             PKey.from_type_string(host_key[1], b64decode(host_key[2])),
             unquote(url.username or ""),
@@ -199,6 +209,12 @@ class SftpStorage(Storage):
         channel.settimeout(limits.REPLICA_SILENCE_S)
         channel.invoke_subsystem("sftp")
         return SFTPClient(channel)
+
+
+def _disconnect(connection: socket) -> None:
+    """End a connection at once. A closed socket stays connected while paramiko's thread reads from it."""
+    with suppress(OSError):
+        connection.shutdown(SHUT_RDWR)
 
 
 class S3Storage(Storage):
@@ -228,7 +244,8 @@ class S3Storage(Storage):
         with self._request(path) as (client, bucket, key):
             pages = client.get_paginator("list_objects_v2").paginate(Bucket=bucket, Prefix=f"{key}/")
             for child in filter(None, [*pages.search("Contents[].Key"), key]):
-                client.delete_object(Bucket=bucket, Key=child)
+                with suppress(client.exceptions.NoSuchKey):  # Google's answer for a missing object
+                    client.delete_object(Bucket=bucket, Key=child)
 
     @contextmanager
     def _request(self, path: str) -> Iterator[tuple[Any, str, str]]:
