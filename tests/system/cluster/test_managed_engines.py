@@ -15,7 +15,7 @@ from veltrix.adapters.kafka import prepare_topics
 from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES, client_config
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.adapters.postgres import Postgres
-from veltrix.adapters.postgres.roles import ROLES
+from veltrix.adapters.postgres.roles import ROLES, create_roles
 from veltrix.app.prepare import prepare
 from veltrix.config import Secret
 from veltrix.ports.errors import Mismatch
@@ -118,3 +118,54 @@ async def test_managed_topics_are_accepted_only_with_safe_settings(tmp_path, kaf
         await prepare_topics(unsafe, **topic_layout)
     with pytest.raises(Mismatch, match=r"more partitions.*administrator"):
         await prepare_topics(safe, **topic_layout | {"partitions": 2})
+
+
+async def test_preparation_needs_no_database_named_postgres(engine_tools):
+    """Aiven has only `defaultdb`. Where the databases exist, not even that is needed."""
+    with own_postgres(engine_tools) as server:
+        await execute(server, "template1", "CREATE ROLE admin LOGIN CREATEROLE CREATEDB")
+        await execute(server, "template1", "ALTER DATABASE postgres RENAME TO defaultdb")
+        await execute(server, "defaultdb", "REVOKE CONNECT ON DATABASE template1 FROM PUBLIC")
+        admin = replace(settings_of(server, "admin", "veltrix"), statement_timeout_s=60)
+        passwords = dict.fromkeys(ROLES, "secret")
+        runs = await asyncio.gather(*(create_roles(admin, passwords=passwords) for _ in range(3)))
+        assert sum("database veltrix_vault" in changes for changes in runs) == 1
+        await execute(server, "template1", "DROP DATABASE defaultdb")
+        assert await create_roles(admin) == []
+
+
+def refuse_like_confluent_cloud(config):
+    """Apply the limits of docs.confluent.io/cloud/current/topics/manage.html to the settings in question."""
+    free = ("cleanup.policy", "message.timestamp.type", "retention.bytes", "retention.ms")
+    ranges = {
+        "max.message.bytes": range(8 << 20),
+        "min.insync.replicas": (1, 2),
+        "segment.bytes": range(50 << 20, 1 << 30),
+    }
+    for name, value in config.items():
+        if name not in free and (name not in ranges or int(value) not in ranges[name]):
+            raise Mismatch(f"{name} violates the policy; ask Kafka's administrator")
+
+
+@pytest.mark.parametrize("unclean_elections", ["false", "true"])
+async def test_provider_may_fix_settings_at_safe_values(
+    tmp_path, kafka_broker, monkeypatch, unclean_elections
+):
+    class Provider(Admin):
+        async def create(self, name, partitions, replication, config):
+            refuse_like_confluent_cloud(config)
+            fixed = {"unclean.leader.election.enable": unclean_elections}
+            await super().create(name, partitions, replication, config | fixed)
+
+        async def alter(self, name, config):
+            refuse_like_confluent_cloud(config)
+            await super().alter(name, config)
+
+    monkeypatch.setattr("veltrix.adapters.kafka.topics.Admin", Provider)
+    settings = settings_for(tmp_path, kafka_broker)
+    preparing = prepare_topics(settings, partitions=1, replication=1, min_insync=1, reply_partitions=1)
+    if unclean_elections == "false":
+        assert [step.split()[0] for step in await preparing] == ["created"] * 3
+    else:
+        with pytest.raises(Mismatch, match="administrator to set unclean"):
+            await preparing

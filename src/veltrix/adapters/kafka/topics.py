@@ -50,7 +50,7 @@ _LOG_LEVEL_CRITICAL: Final = 2  # the admin client's log is never polled, and fa
 _LEADER_POLL_S: Final = 0.05
 _FACT_RETENTION_DAYS: Final = 7
 _REPLY_RETENTION_MS: Final = 10 * 60 * 1000
-_REPLY_RETENTION_BYTES: Final = 64 * 1024 * 1024
+_UNCLEAN_ELECTION: Final = "unclean.leader.election.enable"
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +95,7 @@ def wanted_settings(settings: KafkaSettings, min_insync: int) -> dict[str, dict[
     too. Replies are useful only for seconds, so a single replica is enough.
     """
     common = {
-        "unclean.leader.election.enable": "false",
+        _UNCLEAN_ELECTION: "false",
         "cleanup.policy": "delete",
         "max.message.bytes": str(MESSAGE_MAX_BYTES),
     }
@@ -104,13 +104,7 @@ def wanted_settings(settings: KafkaSettings, min_insync: int) -> dict[str, dict[
         settings.commands: durable
         | {"message.timestamp.type": "LogAppendTime", "retention.ms": "-1", "retention.bytes": "-1"},
         settings.facts: durable | {"retention.ms": str(_FACT_RETENTION_DAYS * limits.DAY_MS)},
-        settings.replies: common
-        | {
-            "min.insync.replicas": "1",
-            "retention.ms": str(_REPLY_RETENTION_MS),
-            "retention.bytes": str(_REPLY_RETENTION_BYTES),
-            "segment.bytes": str(_REPLY_RETENTION_BYTES // 4),
-        },
+        settings.replies: common | {"min.insync.replicas": "1", "retention.ms": str(_REPLY_RETENTION_MS)},
     }
 
 
@@ -120,7 +114,7 @@ def unsafe_settings(topic: Topic, wanted: dict[str, str]) -> dict[str, str]:
     def is_safe(key: str, value: str) -> bool:
         if key in ("min.insync.replicas", "max.message.bytes"):
             return int(topic.settings.get(key, "1")) >= int(value)
-        only_saves_space = key.startswith(("retention.", "segment.")) and value != "-1"
+        only_saves_space = key.startswith("retention.") and value != "-1"
         return only_saves_space or topic.settings.get(key) == value
 
     return {key: value for key, value in wanted.items() if not is_safe(key, value)}
@@ -151,7 +145,7 @@ async def prepare_topics(
     for name, count in counts.items():
         topic = topics[name]
         if not topic.exists:
-            await admin.create(name, count, replication, wanted[name])
+            await _create(admin, name, count, replication, wanted[name])
             changes.append(f"created {name}: {count} partitions, replication {replication}")
             continue
         if topic.partitions < count:
@@ -161,6 +155,17 @@ async def prepare_topics(
     if changes:
         await admin.wait_for_leaders(counts)
     return changes
+
+
+async def _create(admin: Admin, name: str, partitions: int, replication: int, wanted: dict[str, str]) -> None:
+    """Create a topic. If the provider alone decides about unclean elections, check the provider's choice."""
+    try:
+        await admin.create(name, partitions, replication, wanted)
+    except Mismatch:
+        editable = {key: value for key, value in wanted.items() if key != _UNCLEAN_ELECTION}
+        await admin.create(name, partitions, replication, editable)
+        await admin.wait_for_leaders({name: partitions})
+        await _configure(admin, (await admin.topics([name]))[name], wanted)
 
 
 async def _configure(admin: Admin, topic: Topic, wanted: dict[str, str]) -> list[str]:

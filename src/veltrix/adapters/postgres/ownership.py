@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.adapters.postgres.connections import find_primary
-from veltrix.adapters.postgres.settings import PostgresSettings
+from veltrix.adapters.postgres.connections import Connection
 
 SCHEMAS: Final = ("ledger", "notification", "outreach", "registration", "vault", "migrations")
 # Sequences and types that belong to a table follow its owner.
@@ -33,14 +32,10 @@ WHERE typowner <> $1::text::regrole AND typelem = 0 AND (typrelid = 0 OR c.relki
 """
 
 
-async def transfer_ownership(owner: str, settings: PostgresSettings) -> bool:
+async def transfer_ownership(owner: str, connection: Connection) -> bool:
     """Make `owner` own Veltrix' schemas in a database, as a superuser. Returns whether anything changed."""
-    link = await find_primary(settings, settings.application, settings.addresses())
-    try:
-        async with link.connection.transaction():
-            changes = await link.connection.fetch(_OWNER_CHANGES, owner, SCHEMAS)
-            for (change,) in changes:
-                await link.connection.execute(change)
-    finally:
-        link.drop()
+    async with connection.transaction():
+        changes = await connection.fetch(_OWNER_CHANGES, owner, SCHEMAS)
+        for (change,) in changes:
+            await connection.execute(change)
     return bool(changes)

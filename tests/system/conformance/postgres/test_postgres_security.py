@@ -26,12 +26,12 @@ from veltrix.adapters.postgres import (
     create_roles,
     migrate,
 )
-from veltrix.adapters.postgres.connections import find_primary
+from veltrix.adapters.postgres.connections import NonCancellingConnection, find_primary
 from veltrix.adapters.postgres.inspection import inspect_servers
 from veltrix.adapters.postgres.roles import OWNER, PROCESSING, scram_verifier
 from veltrix.lab.cluster import postgres
 from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged_account
-from veltrix.ports.errors import Unavailable
+from veltrix.ports.errors import Mismatch, Unavailable
 from veltrix.ports.ledger import Term
 
 PASSWORDS = {OWNER: "owner's own", PROCESSING: "processing's own"}
@@ -198,3 +198,37 @@ async def test_only_rules_without_a_safe_password_are_weak(tls_settings: Postgre
     [server] = await inspect_servers(tls_settings, timeout_s=10.0)
     assert server.weak_rules is not None
     assert [rule.rpartition(" ")[2] for rule in server.weak_rules if "192.0.2.0" in rule] == ["password"]
+
+
+NEON_REFUSAL = "Neon only supports being given plaintext passwords"
+
+
+@pytest.mark.parametrize(
+    ("tls", "refusal", "error"),
+    [
+        ("verify-full", NEON_REFUSAL, None),
+        ("require", NEON_REFUSAL, Mismatch),
+        ("verify-full", "tuple concurrently updated", Unavailable),
+    ],
+)
+async def test_plain_password_needs_a_verified_server_that_refuses_the_hash(
+    tls_settings, monkeypatch, tls, refusal, error
+):
+    statements, execute = [], NonCancellingConnection.execute
+
+    async def refuse_hashes(connection, statement, *arguments):
+        statements.append(statement)
+        if "PASSWORD 'SCRAM" in statement:
+            statement = f"DO $$ BEGIN RAISE internal_error USING MESSAGE = '{refusal}'; END $$"
+        return await execute(connection, statement, *arguments)
+
+    monkeypatch.setattr(NonCancellingConnection, "execute", refuse_hashes)
+    preparing = create_roles(replace(tls_settings, tls=tls), passwords={PROCESSING: "it's unhashed"})
+    if error:
+        with pytest.raises(error, match=refusal):
+            await preparing
+        assert "unhashed" not in "".join(statements)
+    else:
+        await preparing
+        login = replace(tls_settings, user=PROCESSING, password="it's unhashed")
+        (await find_primary(login, "test", login.addresses())).drop()
