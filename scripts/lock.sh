@@ -1,8 +1,8 @@
 #!/bin/sh
 # Resolves the locks for Python 3.11 to 3.14 on every platform, with hashes: requirements.lock (what runs),
-# requirements-image.lock (also in a cluster), requirements-dev.lock (what develops it) and
-# requirements-release.lock (what builds releases). The result must not say where packages come from: that is
-# the business of whoever installs them.
+# requirements-image.lock (also in a cluster), requirements-dev.lock (what develops it),
+# requirements-release.lock (what builds releases) and requirements-patroni.lock.
+# The result must not say where packages come from: that is the business of whoever installs them.
 set -eu
 
 if [ ! -x .lock-venv/bin/uv ]; then
@@ -18,10 +18,12 @@ compile() {
 
 compile --group build --output-file requirements.lock "$@"
 compile --extra cluster --extra tracing --constraints requirements.lock --output-file requirements-image.lock "$@"
-compile --group build --group dev --extra cluster --extra tracing --constraints requirements-image.lock --output-file requirements-dev.lock "$@"
+compile --group build --group dev --extra cluster --extra deploy --extra tracing --constraints requirements-image.lock --output-file requirements-dev.lock "$@"
 
-.lock-venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-header --no-annotate \
-    --no-emit-index-url --no-emit-find-links --output-file requirements-release.lock "$@" --group pyproject.toml:release
+for group in release patroni; do
+    .lock-venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-header --no-annotate \
+        --no-emit-index-url --no-emit-find-links --output-file requirements-$group.lock "$@" --group pyproject.toml:$group
+done
 
 if grep -n -E '[a-z]+://|--(extra-)?index-url|--find-links' requirements*.lock; then
     echo "A lock names a host (above); not fit to be committed." >&2

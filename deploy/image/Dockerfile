@@ -15,7 +15,7 @@ COPY requirements.lock requirements-image.lock ./
 RUN python3 -m venv /build && /build/bin/pip install --quiet --require-hashes -r requirements.lock \
     && python3 -m venv --without-pip /opt/veltrix \
     && /build/bin/pip --python /opt/veltrix/bin/python install --quiet --require-hashes -r requirements-image.lock
-COPY pyproject.toml README.md LICENSE ./
+COPY pyproject.toml requirements-patroni.lock README.md LICENSE ./
 COPY src src
 COPY deploy deploy
 COPY docs docs

@@ -56,6 +56,11 @@ scrape_configs:
           service: "ticker"
           instance: "ticker-2"
       - targets:
+          - "veltrix-3.example.org:9102"
+        labels:
+          service: "ticker"
+          instance: "ticker-3"
+      - targets:
           - "veltrix-1.example.org:9103"
         labels:
           service: "notification"

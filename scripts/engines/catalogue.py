@@ -77,9 +77,8 @@ _CLUSTER = (
     Tool(
         "patroni",
         environments.fetch_patroni,
-        environments.PATRONI,
         probe="patroni --version",
-        inputs=lambda: environments.PATRONI_PINS,
+        inputs=lambda: _sum(environments.PATRONI_LOCK),
     ),
     _from_debian("etcd", "etcd-server etcd-client", "bin/etcd bin/etcdctl", "etcd --version"),
     Tool(
@@ -116,6 +115,8 @@ _TESTS = (
 )
 _SLOW_TESTS = (
     Tool("pebble", debian.fetch_pebble),
+    _from_conda("kubernetes", "kubernetes", "1.34.3", "kubectl"),
+    _from_conda("full-prometheus", "prometheus", "2.34.0"),  # Debian's build cannot discover pods
     _from_conda("helm", "kubernetes-helm", "4.2.0", "helm"),
     _from_locks(
         "clients", python=SUPPORT / "clients/requirements.txt", npm=SUPPORT / "clients/package-lock.json"

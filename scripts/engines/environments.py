@@ -8,13 +8,7 @@ from pathlib import Path
 from scripts.engines.commands import run, works_unprivileged
 from scripts.engines.directory import CHECKOUT, ENGINES, publish
 
-PATRONI = "4.1.5"
-PATRONI_PINS = f"""
-patroni[etcd3]=={PATRONI} psycopg[binary]==3.3.9
-certifi==2026.10.18 charset-normalizer==3.5.2 click==8.5.1 dnspython==2.9.2 idna==3.20 prettytable==3.18.0
-psutil==7.2.2 py-consul==1.8.0 python-dateutil==4.0.0 python-etcd==0.4.5 PyYAML==6.0.3 requests==2.34.2
-typing_extensions==4.16.0 tzdata==2026.6 urllib3==2.8.0 wcwidth==0.9.4 ydiff==1.4.2
-"""
+PATRONI_LOCK = CHECKOUT / "requirements-patroni.lock"
 
 
 def install_python_lock(folder: Path, lock: Path) -> None:
@@ -33,7 +27,7 @@ def install_npm_lock(folder: Path, project: Path) -> None:
 
 def fetch_patroni(folder: Path) -> None:
     """Install Patroni for an unprivileged user, who cannot write bytecode there later."""
-    _create(folder, _unprivileged_python(folder), "--compile", *PATRONI_PINS.split())
+    _create(folder, _unprivileged_python(folder), "--compile", "--require-hashes", "-r", PATRONI_LOCK)
     publish(folder / "bin/patroni")
 
 

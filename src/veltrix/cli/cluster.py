@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from veltrix.cli import cluster_hosts, cluster_settings, doctor
+from veltrix.cli import cluster_deployment, cluster_hosts, cluster_settings, doctor
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, Json, PasswordsFile, load_config, read_passwords
 
@@ -26,6 +26,12 @@ if TYPE_CHECKING:
 app = typer.Typer(no_args_is_help=True)
 app.add_typer(cluster_settings.app, name="settings")
 app.add_typer(cluster_settings.epoch, name="epoch")
+app.command("deploy")(cluster_deployment.deploy)
+app.command("patch")(cluster_deployment.patch)
+app.command("change-passwords")(cluster_deployment.change_passwords)
+app.command("renew-certificates")(cluster_deployment.renew_certificates)
+app.command("replace")(cluster_deployment.replace)
+app.command("upgrade-debian")(cluster_deployment.upgrade_debian)
 app.command("generate")(cluster_hosts.generate)
 app.command("grant")(cluster_hosts.grant)
 app.command("may-stop")(doctor.may_stop)

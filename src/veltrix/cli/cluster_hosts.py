@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
@@ -11,26 +11,26 @@ from veltrix.cli.common.options import ConfigFile, Json, load_config
 
 if TYPE_CHECKING:
     from veltrix.config import Config
+    from veltrix.ops.cluster_files.inputs import Inputs
+
+DEFAULT_DIRECTORY: Final = Path("cluster")
+Hosts = Annotated[
+    list[str] | None,
+    typer.Argument(
+        metavar="[HOST]...",
+        help="The three names under which the hosts reach each other.  [default: as before]",
+    ),
+]
+ClusterDirectory = Annotated[
+    Path,
+    typer.Option(
+        "--directory", "-d", metavar="DIR", help="Has settings.toml and backup.conf, and gets the results."
+    ),
+]
 
 
 def generate(
-    hosts: Annotated[
-        list[str] | None,
-        typer.Argument(
-            metavar="[HOST]...",
-            help="The three names under which the hosts reach each other.  [default: as before]",
-        ),
-    ] = None,
-    directory: Annotated[
-        Path,
-        typer.Option(
-            "--directory",
-            "-d",
-            metavar="DIR",
-            help="Has settings.toml and backup.conf, and gets the results.",
-        ),
-    ] = Path("cluster"),
-    as_json: Json = False,
+    hosts: Hosts = None, directory: ClusterDirectory = DEFAULT_DIRECTORY, as_json: Json = False
 ) -> None:
     """Write all files for a cluster on three hosts.
 
@@ -38,18 +38,40 @@ def generate(
     Can be repeated: keeps passwords and keys, and renews the certificates.
     """
     from veltrix.cli.common.output import console, print_json, warn
-    from veltrix.ops.cluster_files.hosts import write_archives
+    from veltrix.ops.cluster_files.hosts import open_credentials, write_archives
     from veltrix.ops.cluster_files.inputs import PUBLIC_CERTIFICATE, read_inputs
+    from veltrix.ops.cluster_files.public_certificate import read_acme_account
 
     inputs = read_inputs(directory, hosts or [])
+    check_certificate(directory, inputs, only_warn=True)
+    credentials = open_credentials(directory)
+    credentials.discard_certificates()
     archives = [str(path) for path in write_archives(directory, inputs)]
-    if inputs.public_certificate is None:
+    if inputs.public_certificate is None and read_acme_account(credentials.directory) is None:
         warn(f"Browsers will not trust the site until {directory / PUBLIC_CERTIFICATE} has its certificate.")
     if as_json:
         print_json({"archives": archives})
         return
-    reminder = f"Keep a private copy of {directory}, apart from the backups, which are unreadable without it."
-    console().print(*archives, reminder, sep="\n", markup=False, soft_wrap=True)
+    console().print(*archives, copy_reminder(directory), sep="\n", markup=False, soft_wrap=True)
+
+
+def copy_reminder(directory: Path) -> str:
+    return f"Keep a private copy of {directory}, apart from the backups, which are unreadable without it."
+
+
+def check_certificate(directory: Path, inputs: Inputs, *, only_warn: bool) -> None:
+    """Refuse a supplied certificate that browsers would reject. A recovery must go on with a warning."""
+    from veltrix.cli.common.output import warn
+    from veltrix.ops.cluster_files.inputs import PUBLIC_CERTIFICATE, invalid_input
+    from veltrix.ops.cluster_files.public_certificate import rejection_reason
+
+    file = directory / PUBLIC_CERTIFICATE
+    if inputs.public_certificate and (
+        reason := rejection_reason(inputs.public_certificate, inputs.public_host)
+    ):
+        if not only_warn:
+            raise invalid_input(file, reason, "replace the file, or delete it to get a certificate by ACME")
+        warn(f"Browsers will reject the certificate in {file}, which {reason}.")
 
 
 def load_cluster_config(file: Path | None) -> Config:
@@ -63,7 +85,7 @@ def load_cluster_config(file: Path | None) -> Config:
 
 
 def grant(file: ConfigFile = None, as_json: Json = False) -> None:
-    """Create Kafka's ACLs for the users of the four services."""
+    """Create Kafka's ACLs for the four services."""
     import asyncio
 
     from veltrix.cli.common.output import console, print_json

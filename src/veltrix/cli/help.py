@@ -67,6 +67,7 @@ EXAMPLES: Final = {
     "config show": "veltrix config show --config veltrix.toml",
     "config check": "veltrix config check --production",
     "cluster up": "veltrix cluster up --profile ha",
+    "cluster deploy": "veltrix cluster deploy a.internal b.internal c.internal --package dist/veltrix-*.whl",
     "cluster generate": "veltrix cluster generate a.internal b.internal c.internal",
     "cluster prepare": "veltrix cluster prepare --config cluster.toml",
     "cluster settings set": "veltrix cluster settings set processing.rules_version=6",

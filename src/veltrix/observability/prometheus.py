@@ -4,12 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
+from urllib.parse import urlencode
 
 from veltrix.observability.rules.model import JOB
 from veltrix.observability.yaml import to_yaml
 
 # Limit of samples per scrape, far above what a process exports; protects Prometheus.
 SAMPLES_MAX: Final = 50_000
+SCRAPE_INTERVAL_S: Final = 15
+MAIN_QUERIES: Final = {
+    "decisions/s": "sum(irate(veltrix_decisions_total[15s]))",
+    "undecided": "sum(max by (partition) (veltrix_undecided_estimate))",
+    "mails/s": 'sum(irate(veltrix_notice_attempts_total{outcome="accepted"}[15s]))',
+    "services up": 'sum(up{job="veltrix"})',
+}
+"""The queries that show a fault best, by their unit."""
 
 
 class Target(NamedTuple):
@@ -91,7 +100,8 @@ def prometheus_file(
     targets: Iterable[Target],
     rules: str,
     alertmanagers: Sequence[str] = (),
-    interval_s: int = 15,
+    interval_s: int = SCRAPE_INTERVAL_S,
+    **scrape_options: object,
 ) -> str:
     """`prometheus.yml`, with scrape targets, the rules file and the Alertmanagers."""
     document: dict[str, object] = {
@@ -105,6 +115,7 @@ def prometheus_file(
             "job_name": JOB,
             "metrics_path": "/metrics",
             "sample_limit": SAMPLES_MAX,
+            **scrape_options,
             "static_configs": [
                 {
                     "targets": [target.address],
@@ -115,6 +126,23 @@ def prometheus_file(
         }
     ]
     return to_yaml(document)
+
+
+def graphs_page(interval_s: int = 5) -> str:
+    """Return a page that opens Prometheus's graphs, whose own URL is too long for a terminal.
+
+    Debian's build has the graphs at a path of its own. A rate needs a window of several scrape intervals.
+    """
+    queries = [query.replace("[15s]", f"[{3 * interval_s}s]") for query in MAIN_QUERIES.values()]
+    panels = {
+        f"g{number}.{name}": value
+        for number, query in enumerate(queries)
+        for name, value in {"expr": query, "tab": 0, "range_input": "5m"}.items()
+    }
+    return f"""<script type="module">
+        const path = (await fetch("/classic/graph")).ok ? "/classic/graph" : "/graph";
+        location.replace(path + "?{urlencode(panels)}");
+    </script>"""
 
 
 def alertmanager_file(receivers: Sequence[object], *, critical: str, warning: str) -> str:

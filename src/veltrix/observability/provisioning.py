@@ -26,7 +26,6 @@ _EXAMPLE_TARGETS: Final = tuple(
     Target(service, f"{service}-{number}", f"veltrix-{number}.example.org:{port}")
     for service, port in _EXAMPLE_PORTS.items()
     for number in (1, 2, 3)
-    if service != "ticker" or number < 3
 )
 _EXAMPLE_RECEIVERS: Final = (
     {

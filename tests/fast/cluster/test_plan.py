@@ -11,11 +11,11 @@ import pytest
 
 from tests.support.paths import ROOT
 from veltrix.lab.cluster.launch import Launcher
-from veltrix.lab.cluster.monitoring import deploy_directory
 from veltrix.lab.cluster.plan import Plan, Profile, free_ports, make_plan, with_ports
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.ops.cluster_files import kafka
 from veltrix.ops.cluster_files.generator import Generator
+from veltrix.ops.cluster_files.monitoring import deploy_directory
 from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind
 
 NO_ENGINES = Tools(Path("/nowhere"), search_system=False)

@@ -20,6 +20,8 @@ def test_wheel_includes_deploy_and_docs():
     assert project["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"] == {
         "deploy": "veltrix/deploy",
         "docs": "veltrix/docs",
+        "requirements-image.lock": "veltrix/locks/veltrix.lock",
+        "requirements-patroni.lock": "veltrix/locks/patroni.lock",
     }
     assert (ROOT / "deploy" / "grafana" / "dashboards").is_dir()
 
@@ -30,6 +32,7 @@ def test_image_lock_has_every_dependency_at_the_tested_version():
         for name in ("requirements-image.lock", "requirements-dev.lock", "requirements.lock")
     ]
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+    del project["optional-dependencies"]["deploy"]  # for the operator's computer
     needed = (project["dependencies"], *project["optional-dependencies"].values())
     names = {re.match(r"[\w-]+", requirement)[0].lower() for group in needed for requirement in group}
     assert names - locks[0].keys() == set(), "run make lock"

@@ -9,7 +9,7 @@ import subprocess
 import sys
 from collections import deque
 from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from email import message_from_bytes
 from email.policy import default
 from pathlib import Path
@@ -17,7 +17,8 @@ from pathlib import Path
 import httpx2
 from aiosmtpd.smtp import SMTP, AuthResult
 
-from tests.support.cluster.machines import PROVIDERS, Machines
+from tests.support.cluster.machines import NAMES, OUTSIDER, PROVIDERS, Machines
+from tests.support.cluster.releases import released_file
 from tests.support.docs import pages
 from tests.support.docs.server.debian import install
 from tests.support.docs.server.machine import build_wheel
@@ -25,36 +26,51 @@ from tests.support.engines import free_port, listens, running
 from tests.support.paths import ROOT
 from tests.support.programs import program
 from veltrix.lab.rehearsal.provider import Provider, running_provider
-from veltrix.ops.cluster_files.credentials import Credentials, Tls, write_private
+from veltrix.ops.cluster_files.credentials import Credentials, Tls
+from veltrix.ops.cluster_files.private_files import write_private
 
 GUIDE = pages.DOCS / "operators/cluster.md"
 PUBLIC_NAME = "tickets.example.org"
 PUBLIC_URL = f"https://{PUBLIC_NAME}"
 OPERATOR = "you@example.org"
-SMALL_JVM = '[Service]\nEnvironment="JAVA_OPTIONS=-Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"\n'
+MANUAL_STEPS = (
+    "Install the programs",
+    "Generate the files",
+    "Start the engines",
+    "Change settings or renew certificates",
+    "Replace a machine",
+)
+"""Sections that only the guide of 1.0.0 has. Their commands must keep working."""
+SMALL_JVM = (
+    '[Service]\nNice=-15\nEnvironment="JAVA_OPTIONS=-Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"\n'
+)
 """A systemd drop-in that limits Kafka's JVM.
 
-With full JIT compilation, brokers on shared cores miss heartbeats.
+With full JIT compilation, brokers on shared cores miss heartbeats. The priority replaces the unit's
+CPUWeight, which has no effect in these containers.
 """
 
 
 def blocks(heading, language="sh"):
     """Return the code blocks in one section of the guide."""
-    section = pages.section(pages.read(GUIDE), heading)
+    text = (
+        released_file("1.0.0", "docs/operators/cluster.md") if heading in MANUAL_STEPS else pages.read(GUIDE)
+    )
+    section = pages.section(text, heading)
     return [block.text for block in pages.blocks(section) if block.info == (language,)]
 
 
 def write_inputs(directory):
     """Create the cluster's directory with the guide's examples."""
-    (settings,), (backup,) = blocks("Generate the files", "toml"), blocks("Generate the files", "ini")
+    (settings,), (backup,) = blocks("Describe the cluster", "toml"), blocks("Describe the cluster", "ini")
     write_private(directory, {"settings.toml": settings, "backup.conf": backup})
     return directory
 
 
-def install_programs(image, tools):
+def install_programs(image, tools, checkout=ROOT):
     """Run the guide's installation in `image`, with a Kafka archive built from the jars of `make engines`."""
     home = image / "root"
-    build_wheel(ROOT, home)
+    build_wheel(checkout, home)
     release = next((tools.engines_directory / "kafka").glob("kafka_*.jar")).stem
     shutil.copytree(tools.engines_directory / "kafka", home / release / "libs")
     subprocess.run(["tar", "-czf", f"{release}.tgz", release], cwd=home, check=True)
@@ -67,9 +83,9 @@ def install_programs(image, tools):
 class RoundRobinTransport(httpx2.AsyncHTTPTransport):
     """An HTTP transport that connects to the machines in turn, like round-robin DNS."""
 
-    def __init__(self, machines, tls):
-        super().__init__(verify=ssl.create_default_context(cafile=tls.authority))
-        self.addresses = deque(host.address for host in machines.hosts.values())
+    def __init__(self, machines, context):
+        super().__init__(verify=context)
+        self.addresses = deque(machines.hosts[name].address for name in NAMES)
 
     async def handle_async_request(self, request):
         self.addresses.rotate()
@@ -91,7 +107,8 @@ class Mailbox:
     async def handle_DATA(self, server, session, envelope):  # noqa: N802 - aiosmtpd looks for this name
         self.recipients.update(envelope.rcpt_tos)
         if OPERATOR in envelope.rcpt_tos:
-            self.alerts += message_from_bytes(envelope.content, policy=default).get_content().splitlines()
+            message = message_from_bytes(envelope.content, policy=default)
+            self.alerts += message.get_body(("plain", "html")).get_content().splitlines()
         return "250 OK"
 
 
@@ -104,6 +121,22 @@ class Site:
     provider: Provider
     mailbox: Mailbox
     s3_server: subprocess.Popen
+    tls: Tls
+    client_context: ssl.SSLContext
+    programs: Path
+    """The directory with the operator's `ssh`."""
+    outputs: list[str] = field(default_factory=list)
+
+    @property
+    def process_options(self):
+        """The options of a process on the operator's computer."""
+        home = self.machines.directory
+        path = f"{self.programs}:{Path(sys.executable).parent}:{os.defpath}"
+        return {
+            "cwd": home,
+            "env": {"PATH": path, "HOME": home, "LANG": "C.UTF-8"},
+            "stdin": subprocess.DEVNULL,
+        }
 
     async def follow(self, *headings):
         """Run the commands below these headings, as they are printed."""
@@ -111,16 +144,14 @@ class Site:
 
     async def shell(self, commands):
         """Run commands on the operator's computer, and return their output. All must succeed."""
-        path = f"{self.machines.ssh.parent}:{Path(sys.executable).parent}:{os.defpath}"
         result = await asyncio.to_thread(
             subprocess.run,
-            ["bash", "-ec", blocks("Name the machines")[0] + commands],
-            cwd=self.machines.directory,
-            env={"PATH": path},
-            stdin=subprocess.DEVNULL,
+            ["bash", "-ec", blocks("Run commands on the hosts")[0] + commands],
+            **self.process_options,
             capture_output=True,
             text=True,
         )
+        self.outputs.append(result.stdout + result.stderr)
         assert result.returncode == 0, "\n".join([commands, result.stdout, result.stderr, *self._journals()])
         return result.stdout
 
@@ -136,16 +167,17 @@ async def prepared_site(directory, image):
     """Provide the guide's prerequisites. The machines are not booted yet."""
     public_authority = Credentials(directory / "authority")
     public_authority.create()
-    write_private(directory, public_authority.issue("providers", [PUBLIC_NAME, *PROVIDERS]))
+    write_private(directory, public_authority.issue("providers", [PUBLIC_NAME, OUTSIDER, *PROVIDERS]))
     tls = Tls.in_directory(directory)
-    shutil.copyfile(tls.authority, image / "etc/ssl/certs/ca-certificates.crt")
+    context = ssl.create_default_context(cafile=tls.authority)
     async with AsyncExitStack() as stack:
         machines = stack.enter_context(Machines(directory, image))
+        machines.trust("providers", (directory / "ca.pem").read_text())
         s3_server = stack.enter_context(_s3(directory / "s3", machines.gateway, tls))
         mailbox = Mailbox()
-        await stack.enter_async_context(_mail_server(mailbox, machines.gateway, tls))
+        await stack.enter_async_context(mail_server(mailbox, machines.gateway, tls))
         client = await stack.enter_async_context(
-            httpx2.AsyncClient(transport=RoundRobinTransport(machines, tls), trust_env=False)
+            httpx2.AsyncClient(transport=RoundRobinTransport(machines, context), trust_env=False)
         )
         webhook_url = f"{PUBLIC_URL}/payment-notices/stripe/acme"
         provider = await stack.enter_async_context(running_provider(machines.gateway, client, webhook_url))
@@ -153,14 +185,15 @@ async def prepared_site(directory, image):
         shutil.copyfile(tls.identity, inputs / "public.pem")
         with (inputs / "settings.toml").open("a") as settings:
             settings.write(f'[payments]\nstripe_url = "{provider.url}"\n')
-        yield Site(machines, client, provider, mailbox, s3_server)
+        yield Site(machines, client, provider, mailbox, s3_server, tls, context, machines.ssh.parent)
 
 
 @asynccontextmanager
-async def _mail_server(mailbox, address, tls):
+async def mail_server(mailbox, address, tls):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(tls.identity)
     options = {"tls_context": context, "authenticator": lambda *_: AuthResult(success=True)}
+    options["auth_exclude_mechanism"] = ["LOGIN"]  # Alertmanager knows only the usual prompts
     sessions = []
 
     def new_session():

@@ -1,4 +1,4 @@
-"""Simulates three Debian machines as systemd-nspawn containers, each in its own network namespace.
+"""Simulates Debian machines as systemd-nspawn containers, each in its own network namespace.
 
 A machine's disk is an overlay on one installed image. Machines can reach only each other and the test host.
 """
@@ -15,7 +15,9 @@ from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.processes import find, process_tree
 
 NAMES = ("a.internal", "b.internal", "c.internal")
-PROVIDERS = ("mail.example.org", "s3.example.org")
+OUTSIDER = "outsider.example.org"
+"""A fourth machine, which does not belong to the cluster."""
+PROVIDERS = ("mail.example.org", "mirror.example.org", "s3.example.org")
 """Host names of external services. Inside the containers they resolve to the test host."""
 SSH = """#!/bin/sh
 init=$(cat "{directory}/${{1#root@}}/pid"); shift
@@ -23,6 +25,10 @@ exec nsenter --all --root --wd --target "$init" env -i HOME=/root LANG=C.UTF-8 \
     PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin bash -c "$*"
 """
 """A stand-in for `ssh` that runs a command in a container's namespaces."""
+REBOOTING = """
+while "$@"; status=$?; chroot "$0" /usr/sbin/nft flush ruleset; [ $status = 133 ]; do :; done
+"""
+"""Runs nspawn again after a reboot. The firewall's rules would stay in the network namespace."""
 BOOT_S = 300
 
 
@@ -35,10 +41,12 @@ class Machines:
     def __init__(self, directory, image):
         self.directory = directory
         self.image = image
-        self.network = Network(make_plan(Profile.HA, len(NAMES), free_subnet()))
-        self.hosts = dict(zip(NAMES, self.network.plan.hosts, strict=True))
+        self.network = Network(make_plan(Profile.HA, len(NAMES) + 1, free_subnet()))
+        self.hosts = dict(zip((*NAMES, OUTSIDER), self.network.plan.hosts, strict=True))
         self.gateway = self.network.plan.gateway
         self.containers = {}
+        self.files = {}
+        """The texts that a new disk has besides the image, by path."""
         self.ssh = directory / "bin" / "ssh"
         self.ssh.parent.mkdir()
         self.ssh.write_text(SSH.format(directory=directory))
@@ -46,21 +54,45 @@ class Machines:
 
     def __enter__(self):
         self.network.up()
+        for name, host in self.hosts.items():
+            command = ["ip", "address", "add", f"{self.ipv6_address(name)}/64", "dev", "eth0"]
+            subprocess.run(self.network.command_on_host(host.name, command), check=True)
         return self
 
     def __exit__(self, *_):
-        self.destroy(*(name for name in NAMES if (self.directory / name).exists()))
+        self.destroy(*(name for name in self.hosts if (self.directory / name).exists()))
         self.network.down()
+
+    def root_of(self, name):
+        return self.directory / name / "root"
+
+    def ipv6_address(self, name):
+        return f"fd77::{list(self.hosts).index(name) + 1}"
+
+    def trust(self, authority, certificate):
+        """Make all present and future machines trust a certificate authority."""
+        bundle = "etc/ssl/certs/ca-certificates.crt"
+        files = {bundle: self.files.get(bundle, "") + certificate}
+        files[f"usr/local/share/ca-certificates/{authority}.crt"] = certificate
+        self.files |= files
+        for name in self.containers:
+            self._write(name, files)
+
+    def _write(self, name, files):
+        for path, text in files.items():
+            command = ["install", "-D", "--mode=644", "/dev/stdin", self.root_of(name) / path]
+            subprocess.run(command, input=text, text=True, check=True)
 
     def boot(self, *names):
         """Start machines. A new or destroyed machine has nothing but the image on its disk."""
         for name in names:
-            root = self.directory / name / "root"
+            root = self.root_of(name)
             if not root.exists():
                 self._new_disk(name)
             # Reconnect the host, in case `power_off` disconnected it.
             self.network.heal(self.hosts[name].name)
             options = ["--resolv-conf=off", "--register=no", "--keep-unit", "--console=pipe", "--boot"]
+            options.append("--capability=CAP_NET_ADMIN")  # for a firewall in the machine's own namespace
             machine = f"--machine={name[0]}-{self.network.plan.identity}"
             nspawn = ["systemd-nspawn", "--quiet", f"--directory={root}", machine, *options]
             enter = "".join(
@@ -71,7 +103,7 @@ class Machines:
                 "-ec",
                 f'{enter}exec "$@"',
                 "sh",
-                *self.network.command_on_host(self.hosts[name].name, nspawn),
+                *self.network.command_on_host(self.hosts[name].name, ["sh", "-c", REBOOTING, root, *nspawn]),
             ]
             with (root.parent / "console").open("w") as console:
                 self.containers[name] = subprocess.Popen(
@@ -84,7 +116,7 @@ class Machines:
         """Power off the machines, and delete their disks."""
         self.power_off(*(name for name in names if name in self.containers))
         for name in names:
-            subprocess.run(["umount", self.directory / name / "root"], check=True)
+            subprocess.run(["umount", self.root_of(name)], check=True)
             shutil.rmtree(self.directory / name)
 
     def power_off(self, *names):
@@ -101,6 +133,8 @@ class Machines:
                     path.rmdir()
 
     def run(self, name, command):
+        if init := _init_of(self.containers[name]):  # a reboot changes it
+            (self.directory / name / "pid").write_text(str(init.pid))
         return subprocess.run([self.ssh, name, command], capture_output=True, text=True, check=False)
 
     def _new_disk(self, name):
@@ -117,6 +151,7 @@ class Machines:
         (root / "etc/hosts").write_text("".join(f"{address} {host}\n" for host, address in addresses.items()))
         (root / "etc/hostname").write_text(f"{name}\n")
         (root / "etc/resolv.conf").write_text("")
+        self._write(name, self.files)
 
     def _cgroups(self, name):
         """Return a machine's own cgroup paths.
@@ -137,12 +172,11 @@ class Machines:
         ]
 
     def _wait_for_boot(self, name):
+        is_booted = "systemctl is-active multi-user.target"
         deadline_s = time.monotonic() + BOOT_S
         while self.containers[name].poll() is None and time.monotonic() < deadline_s:
-            if init := _init_of(self.containers[name]):
-                (self.directory / name / "pid").write_text(str(init.pid))
-                if self.run(name, "systemctl is-active multi-user.target").returncode == 0:
-                    return
+            if _init_of(self.containers[name]) and self.run(name, is_booted).returncode == 0:
+                return
             time.sleep(1)
         raise AssertionError(f"{name} did not boot:\n{(self.directory / name / 'console').read_text()}")
 

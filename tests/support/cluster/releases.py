@@ -21,17 +21,20 @@ RELEASES = {
 """The commit of each release, newest first."""
 
 
-def check_out(commit, directory, *folders):
-    """Extract `src` and `folders` of a commit into `directory`, and return the directory."""
-    result = subprocess.run(
-        ["git", "archive", "--format=zip", commit, "src", *folders],
-        cwd=ROOT,
-        capture_output=True,
-        check=False,
-    )
+def _git(*arguments):
+    result = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, check=False)
     if result.returncode:
         unavailable("the Git history, which a shallow clone lacks")
-    with zipfile.ZipFile(io.BytesIO(result.stdout)) as archive:
+    return result.stdout
+
+
+def released_file(release, path):
+    return _git("show", f"{RELEASES[release]}:{path}").decode()
+
+
+def check_out(commit, directory, *folders):
+    """Extract `src` and `folders` of a commit into `directory`, and return the directory."""
+    with zipfile.ZipFile(io.BytesIO(_git("archive", "--format=zip", commit, "src", *folders))) as archive:
         archive.extractall(directory)
     return directory
 

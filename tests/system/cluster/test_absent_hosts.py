@@ -108,11 +108,11 @@ async def wait_for_redundancy(sale, name):
 
 
 async def wait_until_doctor_allows_a_stop(sale):
-    """The doctor's exit code is no use here, because the simulated provider lists no webhook."""
-    await sale.until(
-        lambda: "one host may be stopped" in sale.site.machines.run(NAMES[0], "veltrix doctor").stdout,
-        "the doctor allowed no stop",
-    )
+    def allows_a_stop():
+        result = sale.site.machines.run(NAMES[0], "veltrix doctor")
+        return result.returncode == 0 and "one host may be stopped" in result.stdout
+
+    await sale.until(allows_a_stop, "the doctor allowed no stop")
 
 
 @asynccontextmanager

@@ -19,10 +19,10 @@ from tests.support.observability.prometheus_server import until
 from tests.support.paths import ROOT
 from veltrix.lab.cluster.launch import Launcher
 from veltrix.lab.cluster.local import LocalCluster
-from veltrix.lab.cluster.monitoring import MAIN_QUERIES
 from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.tools import EngineMissing
 from veltrix.lab.cluster_demo.command import DIRECTORY
+from veltrix.observability.prometheus import MAIN_QUERIES
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ from veltrix.cli.common.exit_codes import ExitCode
 
 
 def demo() -> None:
-    """Watch a cluster sell tickets while its leaders are killed.
+    """Watch a cluster sell while its leaders are killed.
 
     Replaces the cluster and the report in var/demo-cluster. In a terminal, the cluster then stays up until
     Ctrl-C. Exit code 1 for a broken guarantee, an error page, or a recovery that never comes.

@@ -16,16 +16,15 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
-from urllib.parse import urlencode
 
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.cluster.plan import LOOPBACK, Plan, free_ports
 from veltrix.lab.cluster.processes import stop_all
-from veltrix.lab.cluster.tools import CHECKOUT, INSTALL_HINT, Tools
-from veltrix.observability.prometheus import Target, alertmanager_file, prometheus_file
-from veltrix.observability.provisioning import DASHBOARDS, grafana_dashboards, grafana_source
+from veltrix.lab.cluster.tools import INSTALL_HINT, Tools
+from veltrix.observability.prometheus import Target, alertmanager_file, graphs_page, prometheus_file
+from veltrix.observability.provisioning import grafana_dashboards, grafana_source
 from veltrix.observability.rules.alerts import rules_file
-from veltrix.observability.rules.model import RUNBOOKS
+from veltrix.ops.cluster_files.monitoring import dashboards
 from veltrix.ops.cluster_files.topology import SERVICES, Kind
 
 PROMETHEUS: Final = "prometheus"
@@ -38,13 +37,6 @@ SCRAPE_S: Final = 5
 RETENTION: Final = "2d"
 READY_S: Final = 30.0
 STOP_S: Final = 20.0
-MAIN_QUERIES: Final = {
-    "decisions/s": "sum(irate(veltrix_decisions_total[15s]))",
-    "undecided": "sum(max by (partition) (veltrix_undecided_estimate))",
-    "mails/s": 'sum(irate(veltrix_notice_attempts_total{outcome="accepted"}[15s]))',
-    "services up": 'sum(up{job="veltrix"})',
-}
-"""The queries that show a fault best, by their unit."""
 _PORTS_FILE: Final = "watching.json"
 _DIRECTORY: Final = "watching"
 _READY_PATHS: Final = {PROMETHEUS: "/-/ready", ALERTMANAGER: "/-/ready", GRAFANA: "/api/health"}
@@ -76,12 +68,6 @@ def targets(plan: Plan) -> list[Target]:
         )
         for node in plan.nodes_of(*SERVICES)
     ]
-
-
-def deploy_directory() -> Path:
-    """Return the folder deploy/ of this checkout or of the installed package."""
-    installed = Path(__file__).parents[2] / "deploy"
-    return installed if installed.is_dir() else CHECKOUT / "deploy"
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,15 +171,12 @@ class Monitoring:
             directory / "prometheus.yml": prometheus_file(
                 targets(self.cluster.plan), str(rules), alertmanagers, SCRAPE_S
             ),
-            directory / "pages/graphs.html": _redirect_to_graphs(),
+            directory / "pages/graphs.html": graphs_page(),
             directory / "alertmanager.yml": alertmanager_file(receivers, critical="nobody", warning="nobody"),
             directory / "grafana/datasources/veltrix.yml": grafana_source(_url(ports[PROMETHEUS])),
             directory / "grafana/dashboards/veltrix.yml": grafana_dashboards(str(directory / "boards")),
         }
-        for dashboard in (deploy_directory() / DASHBOARDS).glob("*.json"):
-            contents[directory / "boards" / dashboard.name] = dashboard.read_text("utf-8").replace(
-                RUNBOOKS, runbooks
-            )
+        contents |= {directory / "boards" / name: text for name, text in dashboards(runbooks).items()}
         for path, content in contents.items():
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(content, encoding="utf-8")
@@ -261,16 +244,6 @@ def grafana_command(program: Path, directory: Path, port: int) -> tuple[list[str
         "GF_ANALYTICS_CHECK_FOR_UPDATES": "false",
     }
     return command, dict(os.environ) | settings
-
-
-def _redirect_to_graphs() -> str:
-    """Return a page that opens Prometheus's graphs, whose own URL is too long for a terminal."""
-    panels = {
-        f"g{number}.{name}": value
-        for number, query in enumerate(MAIN_QUERIES.values())
-        for name, value in {"expr": query, "tab": 0, "range_input": "5m"}.items()
-    }
-    return f'<meta http-equiv="refresh" content="0; url=/graph?{urlencode(panels)}">'
 
 
 def _url(port: int) -> str:

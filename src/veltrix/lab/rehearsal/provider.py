@@ -142,8 +142,9 @@ class Provider:
             case "GET", "refunds", refund_id:
                 refunds = (refund for checkout in self.checkouts.values() for refund in checkout.refunds)
                 return next((refund for refund in refunds if refund["id"] == refund_id), None)
-            case ("GET", "checkout", "sessions") | ("GET", _):
-                return {"data": []}  # for the check of the account
+            case ("GET", "checkout", "sessions") | ("GET", _):  # for the check of the account
+                webhook = {"url": self._webhook_url, "status": "enabled", "enabled_events": ["*"]}
+                return {"data": [webhook] if path.endswith("/webhook_endpoints") else []}
         return None
 
 

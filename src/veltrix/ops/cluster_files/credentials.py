@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import ipaddress
-import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from tempfile import NamedTemporaryFile
 from typing import Final, NamedTuple
 
 from cryptography import x509
@@ -16,13 +14,15 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from veltrix.adapters.master_key import derive
+from veltrix.ops.cluster_files.passwords import Passwords
+from veltrix.ops.cluster_files.private_files import write_private
 
 OPERATOR: Final = "root"
 """The operator's user in etcd and Kafka. etcd prescribes the name."""
 AUTHORITY_FILE: Final = "ca.pem"
 IDENTITY_FILE: Final = "tls.pem"
 CERTIFICATE_DAYS: Final = 2 * 365
+_RENEWAL_DAYS: Final = 90
 _AUTHORITY_DAYS: Final = 30 * 365
 _AUTHORITY_NAME: Final = x509.Name.from_rfc4514_string("CN=Cluster authority,O=Veltrix")
 _AUTHORITY_KEY_USAGE: Final = x509.KeyUsage(
@@ -53,13 +53,12 @@ class Tls(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """A directory with the CA's private key and the seed of all passwords. Neither is copied to any host."""
+    """A directory with a cluster's secrets. The authority's key is never copied to a host."""
 
     directory: Path
 
     def create(self) -> None:
-        """Create the authority and the seed, unless the directory exists: replacing the seed would make the
-        backups unreadable."""
+        """Create the authority and the passwords, unless the directory exists."""
         if self.directory.exists():
             return
         key = ec.generate_private_key(ec.SECP256R1())
@@ -68,20 +67,37 @@ class Credentials:
             .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
             .add_extension(_AUTHORITY_KEY_USAGE, critical=True)
         )
-        files = {AUTHORITY_FILE: _sign_as_pem(authority, key), "ca.key": _pem(key), "seed": os.urandom(32)}
         staging = self.directory.with_suffix(".new")
-        write_private(staging, files)
+        write_private(staging, {AUTHORITY_FILE: _sign_as_pem(authority, key), "ca.key": _pem(key)})
+        Passwords.new().save(staging)
         staging.rename(self.directory)
 
+    @property
+    def passwords(self) -> Passwords:
+        return Passwords.load(self.directory)
+
     def password(self, purpose: str) -> str:
-        """Return the password for a purpose, which never changes and reveals no other password."""
-        return derive((self.directory / "seed").read_bytes(), purpose).hex()
+        return self.passwords.by_purpose[purpose]
 
     def issue(self, user: str, hosts: Sequence[str] = ()) -> Files:
-        """Issue a client certificate for `user`, and return its TLS files.
+        """Return the TLS files of a client. With `hosts`, the certificate is also valid for servers.
 
-        With `hosts`, it is also valid for servers.
+        A certificate is reused until shortly before it expires, so that unchanged inputs restart nothing.
         """
+        file = self.directory / f"issued-{'+'.join([user, *hosts])}.pem"
+        if not (file.exists() and _lasts(file)):
+            write_private(self.directory, {file.name: self._new_identity(user, hosts)})
+        return {
+            AUTHORITY_FILE: (self.directory / AUTHORITY_FILE).read_bytes(),
+            IDENTITY_FILE: file.read_bytes(),
+        }
+
+    def discard_certificates(self) -> None:
+        """Make `issue` create new certificates and keys."""
+        for file in self.directory.glob("issued-*.pem"):
+            file.unlink()
+
+    def _new_identity(self, user: str, hosts: Sequence[str]) -> bytes:
         authority_key = serialization.load_pem_private_key((self.directory / "ca.key").read_bytes(), None)
         assert isinstance(authority_key, ec.EllipticCurvePrivateKey)
         key = ec.generate_private_key(ec.SECP256R1())
@@ -96,19 +112,12 @@ class Credentials:
             names = x509.SubjectAlternativeName(map(_general_name, hosts))
             certificate = certificate.add_extension(names, critical=False)
         certificate = certificate.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
-        return {
-            AUTHORITY_FILE: (self.directory / AUTHORITY_FILE).read_bytes(),
-            IDENTITY_FILE: _sign_as_pem(certificate, authority_key) + _pem(key),
-        }
+        return _sign_as_pem(certificate, authority_key) + _pem(key)
 
 
-def write_private(directory: Path, files: Mapping[str, str | bytes]) -> None:
-    """Replace files atomically. Only their owner may read them."""
-    directory.mkdir(mode=0o700, exist_ok=True)
-    for name, content in files.items():
-        with NamedTemporaryFile(dir=directory, delete=False) as file:
-            file.write(content.encode() if isinstance(content, str) else content)
-        Path(file.name).replace(directory / name)
+def _lasts(certificate: Path) -> bool:
+    expiry = x509.load_pem_x509_certificate(certificate.read_bytes()).not_valid_after_utc
+    return expiry > datetime.now(UTC) + timedelta(days=_RENEWAL_DAYS)
 
 
 def _certificate_builder(

@@ -22,6 +22,7 @@ from veltrix.ops.cluster_files.credentials import (
     Files,
     Tls,
 )
+from veltrix.ops.cluster_files.passwords import VELTRIX_ROLES
 from veltrix.ops.cluster_files.topology import SERVICES, Kind, Node, Topology
 from veltrix.web import fallback_page
 
@@ -37,12 +38,6 @@ TEMPLATES: Final = Environment(  # noqa: S701 - configuration files are not HTML
     keep_trailing_newline=True,
 )
 TEMPLATES.globals["fallback_page"] = fallback_page
-_ROLES: Final[Mapping[Kind, str]] = {
-    Kind.PROCESSING: "veltrix_processing",
-    Kind.TICKER: "veltrix_processing",
-    Kind.NOTIFICATION: "veltrix_notification",
-    Kind.REGISTRATION: "veltrix_registration",
-}
 
 Settings = Mapping[str, Any]
 
@@ -116,14 +111,13 @@ class Generator:
         settings = postgres.patroni_settings(
             self.postgres_node(node), bin_directory, endpoints, self.listen or node.address
         )
+        # Patroni uses etcd's JSON gateway, which refuses a certificate that names a user.
+        files = self._certificate("", node.address, "localhost")
         if self.credentials and (tls := self.tls(node)):
             settings = merge_settings(settings, postgres.security(tls, self.credentials))
-        return {
-            "patroni.yml": json.dumps(merge_settings(settings, overrides), indent=2)
-            + "\n",  # JSON is valid YAML
-            # Patroni uses etcd's JSON gateway, which refuses a certificate that names a user.
-            **self._certificate("", node.address, "localhost"),
-        }
+            files[postgres.LOGIN_FILE] = self._certificate(postgres.SUPERUSER)[IDENTITY_FILE]
+        files["patroni.yml"] = json.dumps(merge_settings(settings, overrides), indent=2) + "\n"  # valid YAML
+        return files
 
     def service_files(self, node: Node, overrides: Settings) -> Files:
         # A service has exactly one port, which is named after its configuration section.
@@ -133,7 +127,9 @@ class Generator:
             "data": {"directory": str(self.state_directory(node))},
         }
         configuration = self.configuration(
-            self.config_directory(node), _ROLES[node.kind], merge_settings(node_settings, overrides)
+            self.config_directory(node),
+            postgres.SERVICE_ROLES[node.kind],
+            merge_settings(node_settings, overrides),
         )
         return {"veltrix.toml": configuration, **self._certificate(node.kind)}
 
@@ -145,10 +141,9 @@ class Generator:
         }
         if self.credentials:
             password = self.credentials.password
-            roles = (OWNER, "veltrix_audit", *_ROLES.values())
-            files["passwords.toml"] = _toml_table({name: password(name) for name in roles})
+            files["passwords.toml"] = _toml_table({name: password(name) for name in VELTRIX_ROLES})
             users = TEMPLATES.get_template("etcd-users.sh.j2")
-            files["etcd-users.sh"] = users.render(services=SERVICES, password=password)
+            files["etcd-users.sh"] = users.render(services=SERVICES, passwords=self.credentials.passwords)
         return files
 
     def configuration(self, directory: Path, role: str, overrides: Settings) -> str:
@@ -177,7 +172,7 @@ class Generator:
             sections["kafka"] |= {"security": "tls", **mutual_tls}
             sections["etcd"] |= mutual_tls
             password = self.credentials.password(role)
-            sections["postgres"] |= {"password": password, "tls": "verify-full", "ca_file": tls.authority}
+            sections["postgres"] |= {"password": password, "tls": "verify-full", **mutual_tls}
         return "\n".join(
             f"[{name}]\n{_toml_table(table)}" for name, table in merge_settings(sections, overrides).items()
         )

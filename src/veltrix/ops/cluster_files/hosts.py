@@ -5,21 +5,25 @@ from __future__ import annotations
 import io
 import json
 import tarfile
-import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from veltrix.adapters.master_key import create_master_key
-from veltrix.ops.cluster_files.credentials import IDENTITY_FILE, Credentials, Files, write_private
+from veltrix.ops.cluster_files import monitoring
+from veltrix.ops.cluster_files.credentials import IDENTITY_FILE, Credentials, Files
 from veltrix.ops.cluster_files.generator import OWNER, TEMPLATES, Generator, merge_settings
 from veltrix.ops.cluster_files.inputs import HOSTS_FILE, PUBLIC_CERTIFICATE, Inputs
 from veltrix.ops.cluster_files.kafka import cluster_id
+from veltrix.ops.cluster_files.passwords import DATABASE_ROLES
 from veltrix.ops.cluster_files.postgres import SUPERUSER, shared_settings
+from veltrix.ops.cluster_files.private_files import write_private
+from veltrix.ops.cluster_files.public_certificate import read_acme_account
 from veltrix.ops.cluster_files.topology import PORT_NAMES, SERVICES, Kind, Node, Topology
 
 _CONFIG: Final = Path("/etc/veltrix")
+_MODIFIED_AT_S: Final = 1_767_225_600  # any fixed time; tar warns of 0
 _BEHIND_HAPROXY: Final = {
     "http": {"host": "127.0.0.1", "trusted_proxies": ["127.0.0.1/32"]},
     "operations": {"host": "127.0.0.1"},
@@ -49,11 +53,17 @@ class _Folder(NamedTuple):
     mode: int = 0o600
 
 
-def write_archives(directory: Path, inputs: Inputs) -> list[Path]:
-    """Write HOST.tar for each host. A repeated run keeps all secrets, and renews the certificates."""
+def open_credentials(directory: Path) -> Credentials:
+    """Return the secrets in a cluster's directory. The first call creates them."""
     directory.chmod(0o700)  # the operator's own files have secrets too
     credentials = Credentials(directory / "secrets")
     credentials.create()
+    return credentials
+
+
+def write_archives(directory: Path, inputs: Inputs) -> list[Path]:
+    """Write HOST.tar for each host. The same inputs and secrets give the same bytes."""
+    credentials = open_credentials(directory)
     master_key = create_master_key(credentials.directory / "master.key")
     write_private(directory, {HOSTS_FILE: "\n".join([*inputs.hosts, ""])})
     nodes = [
@@ -103,15 +113,21 @@ def _node_folders(generator: Generator, inputs: Inputs, host: str, master_key: b
 def _system_folders(
     topology: Topology, credentials: Credentials, inputs: Inputs, host: str
 ) -> Iterator[_Folder]:
-    """Yield the files of systemd, HAProxy and pgBackRest."""
-    url = urlsplit(inputs.settings["http"]["public_url"])
+    """Yield the files of systemd, HAProxy, pgBackRest and the monitoring."""
+    acme = None if inputs.public_certificate else read_acme_account(credentials.directory)
     variables = {
         "host": host,
         "hosts": inputs.hosts,
-        "url": url,
+        "url": urlsplit(inputs.public_url),
+        "public_host": inputs.public_host,
+        "acme": acme,
+        "acme_url": inputs.deployment.acme_url,
+        "node_ports": PORT_NAMES,
+        "ports": monitoring.PORTS,
+        "database_roles": DATABASE_ROLES,
         "services": SERVICES,
         "backup": inputs.backup,
-        "backup_password": credentials.password("backup"),
+        "passwords": credentials.passwords,
         "kafka_cluster_id": cluster_id(topology.identity),
     }
 
@@ -125,14 +141,22 @@ def _system_folders(
         }
 
     yield _Folder(Path("/etc"), rendered("etc"), mode=0o644)
-    yield _Folder(Path("/etc"), rendered("backup"), "postgres")
+    yield _Folder(Path("/etc"), rendered("postgres"), "postgres")
     yield _Folder(Path("/usr/local/sbin"), rendered("sbin"), mode=0o755)
-    public_certificate = (
-        inputs.public_certificate or credentials.issue("public", [url.hostname])[IDENTITY_FILE]
-    )
+    yield _Folder(Path("/usr/local/lib/veltrix"), rendered("lib"), mode=0o644)
+    placeholder = credentials.issue("public", [inputs.public_host])[IDENTITY_FILE]
+    haproxy = credentials.issue("haproxy", [host])
+    if acme:
+        haproxy |= {"placeholder.pem": placeholder, "account.key": acme.key}
+    else:
+        haproxy[PUBLIC_CERTIFICATE] = inputs.public_certificate or placeholder
+    yield _Folder(_CONFIG / "haproxy", haproxy)
+    path = _CONFIG / "prometheus"
     yield _Folder(
-        _CONFIG / "haproxy", credentials.issue("haproxy", [host]) | {PUBLIC_CERTIFICATE: public_certificate}
+        path, monitoring.prometheus_files(path, topology, credentials, inputs), "veltrix-prometheus"
     )
+    path = _CONFIG / "grafana"
+    yield _Folder(path, monitoring.grafana_files(path, credentials, inputs), "veltrix-grafana")
 
 
 def _pack_archive(folders: Iterable[_Folder]) -> bytes:
@@ -144,7 +168,7 @@ def _pack_archive(folders: Iterable[_Folder]) -> bytes:
                 data = content.encode() if isinstance(content, str) else content
                 entry = tarfile.TarInfo(str(folder.path.relative_to("/") / name))
                 entry.size = len(data)
-                entry.mtime = int(time.time())
+                entry.mtime = _MODIFIED_AT_S
                 entry.mode = folder.mode
                 entry.uname = folder.owner
                 archive.addfile(entry, io.BytesIO(data))

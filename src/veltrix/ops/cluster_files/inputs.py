@@ -1,4 +1,4 @@
-"""Reads and checks what the operator gives to `veltrix cluster generate`."""
+"""Reads and checks the operator's files in a cluster's directory."""
 
 from __future__ import annotations
 
@@ -10,8 +10,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+import msgspec
+from yarl import URL
+
 from veltrix.config import ConfigError, Problem
 from veltrix.config.loading import read_sections
+from veltrix.ops.cluster_files.deployment_settings import DeploymentSettings
 from veltrix.ops.cluster_files.generator import Settings
 
 HOST_COUNT: Final = 3
@@ -27,7 +31,7 @@ _GENERATED: Final = {
     "postgres": ("user", "password", "password_file", "database", "vault_database"),
 }
 """Settings that differ between the services, or that other generated files depend on."""
-_GUIDE: Final = "see docs/operators/cluster.md#generate-the-files"
+_GUIDE: Final = "see docs/operators/cluster.md#describe-the-cluster"
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +42,16 @@ class Inputs:
     settings: Settings
     backup: Mapping[str, str]
     public_certificate: bytes | None
+    deployment: DeploymentSettings
+
+    @property
+    def public_url(self) -> str:
+        return str(self.settings["http"]["public_url"]).rstrip("/")
+
+    @property
+    def public_host(self) -> str:
+        """The host name as certificates spell it."""
+        return URL(self.public_url).raw_host or ""
 
 
 def read_inputs(directory: Path, hosts: Sequence[str]) -> Inputs:
@@ -47,6 +61,7 @@ def read_inputs(directory: Path, hosts: Sequence[str]) -> Inputs:
         _read_settings(directory / "settings.toml"),
         _read_backup_options(directory / "backup.conf"),
         _read_certificate(directory / PUBLIC_CERTIFICATE),
+        _read_deployment_settings(directory / "deployment.toml"),
     )
 
 
@@ -56,28 +71,32 @@ def _validate_hosts(directory: Path, hosts: list[str]) -> list[str]:
         known = file.read_text(encoding="utf-8").split()
         if hosts and set(hosts) != set(known):
             remedy = "give a new machine the name of the one that it replaces, or use another --directory"
-            raise _invalid("HOST", f"differs from this cluster's hosts, {', '.join(known)}", remedy)
+            raise invalid_input("HOST", f"differs from this cluster's hosts, {', '.join(known)}", remedy)
         if not (directory / "secrets" / "master.key").exists():
-            raise _invalid(directory / "secrets", "is missing or incomplete", "restore it from your copy")
+            raise invalid_input(
+                directory / "secrets", "is missing or incomplete", "restore it from your copy"
+            )
         return known
     if not len(hosts) == len(set(hosts)) == HOST_COUNT:
-        raise _invalid("HOST", "must be three different hosts")
+        raise invalid_input("HOST", "must be three different hosts")
     for host in hosts:
         if not _HOST_NAME.fullmatch(host):
-            raise _invalid(f"HOST {host!r}", "is no host name or IPv4 address", "write it without a port")
+            raise invalid_input(
+                f"HOST {host!r}", "is no host name or IPv4 address", "write it without a port"
+            )
     return hosts
 
 
 def _read_settings(file: Path) -> Settings:
     if not file.exists():
-        raise _invalid(file, "does not exist")
+        raise invalid_input(file, "does not exist")
     settings = read_sections(file)
     if not settings.get("http", {}).get("public_url", "").startswith("https://"):
-        raise _invalid(file, "needs an http.public_url with https://")
+        raise invalid_input(file, "needs an http.public_url with https://")
     for section, names in _GENERATED.items():
         for name in names:
             if name in settings.get(section, {}):
-                raise _invalid(file, f"sets {section}.{name}, which is generated", "remove that setting")
+                raise invalid_input(file, f"sets {section}.{name}, which is generated", "remove that setting")
     return settings
 
 
@@ -87,7 +106,7 @@ def _read_backup_options(file: Path) -> dict[str, str]:
         parser.read(file, encoding="utf-8-sig")
         parser.get("global", "repo1-path")
     except (configparser.Error, UnicodeDecodeError):  # their messages may quote a password
-        raise _invalid(
+        raise invalid_input(
             file, "needs the section [global] with repo1-path, and one line for each option"
         ) from None
     return dict(parser["global"])
@@ -99,9 +118,20 @@ def _read_certificate(file: Path) -> bytes | None:
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(file, password="")
     except ssl.SSLError:
-        raise _invalid(file, "needs a certificate chain and its unencrypted key, in PEM format") from None
+        raise invalid_input(
+            file, "needs a certificate chain and its unencrypted key, in PEM format"
+        ) from None
     return file.read_bytes()
 
 
-def _invalid(subject: object, message: str, remedy: str = _GUIDE) -> ConfigError:
+def _read_deployment_settings(file: Path) -> DeploymentSettings:
+    try:
+        text = file.read_text("utf-8-sig") if file.exists() else ""
+        return msgspec.toml.decode(text, type=DeploymentSettings)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        remedy = "see docs/operators/cluster.md#deployment-settings"
+        raise invalid_input(file, f"is invalid: {error}", remedy) from None
+
+
+def invalid_input(subject: object, message: str, remedy: str = _GUIDE) -> ConfigError:
     return ConfigError([Problem(str(subject), "", "", message, remedy)])

@@ -2,16 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from veltrix.ops.cluster_files.credentials import Credentials, Tls
+from veltrix.ops.cluster_files.credentials import OPERATOR, Credentials, Tls
+from veltrix.ops.cluster_files.passwords import DATABASE_ROLES
+from veltrix.ops.cluster_files.topology import Kind
 
 SUPERUSER: Final = "postgres"
 REPLICATION: Final = "replicator"
 SCOPE: Final = "veltrix"
+LOGIN_FILE: Final = "login.pem"
+"""The certificate that Patroni presents to PostgreSQL."""
+SERVICE_ROLES: Final[Mapping[Kind, str]] = {
+    Kind.PROCESSING: "veltrix_processing",
+    Kind.TICKER: "veltrix_processing",
+    Kind.NOTIFICATION: "veltrix_notification",
+    Kind.REGISTRATION: "veltrix_registration",
+}
 # Detect lost connections quickly: the system default of two hours would delay a failover.
 _CONNECTION_TIMEOUTS: Final = {
     "tcp_keepalives_idle": "3",
@@ -129,7 +139,11 @@ def shared_settings() -> dict[str, Any]:
 def security(tls: Tls, credentials: Credentials) -> dict[str, Any]:
     """Return Patroni's settings that require TLS and passwords, of its own API and of PostgreSQL."""
     certificate = {"certfile": tls.identity, "keyfile": tls.identity}
-    verified = {"sslmode": "verify-full", "sslrootcert": tls.authority}
+    login = str(Path(tls.identity).with_name(LOGIN_FILE))
+    verified = {"sslmode": "verify-full", "sslrootcert": tls.authority, "sslcert": login, "sslkey": login}
+    passwords = credentials.passwords
+    # A role has only one password, so certificates stand in until every process has the new one.
+    method = "cert map=veltrix" if passwords.is_changing else "scram-sha-256"
     return {
         "restapi": {
             **certificate,
@@ -143,7 +157,7 @@ def security(tls: Tls, credentials: Credentials) -> dict[str, Any]:
             "cacert": tls.authority,
             "cert": tls.identity,
             "key": tls.identity,
-            "username": "patroni",
+            "username": passwords.patroni_user,
             "password": credentials.password("patroni_etcd"),
         },
         "postgresql": {
@@ -153,9 +167,19 @@ def security(tls: Tls, credentials: Credentials) -> dict[str, Any]:
             },
             "pg_hba": [
                 f"local all {SUPERUSER} peer",
+                f"hostssl all {','.join(DATABASE_ROLES)} all {method}",
+                f"hostssl replication {REPLICATION} all {method}",
                 "hostssl all all all scram-sha-256",
-                f"hostssl replication {REPLICATION} all scram-sha-256",
             ],
-            "parameters": {"ssl": "on", "ssl_cert_file": tls.identity, "ssl_key_file": tls.identity},
+            "pg_ident": [
+                *(f"veltrix {service} {role}" for service, role in SERVICE_ROLES.items()),
+                *(f"veltrix {user} {role}" for user in (OPERATOR, SUPERUSER) for role in DATABASE_ROLES),
+            ],
+            "parameters": {
+                "ssl": "on",
+                "ssl_ca_file": tls.authority,
+                "ssl_cert_file": tls.identity,
+                "ssl_key_file": tls.identity,
+            },
         },
     }

@@ -13,8 +13,9 @@ import pytest
 from tests.support.cluster.guide import write_inputs
 from tests.support.cluster.machines import NAMES
 from veltrix.config import ConfigError, load
-from veltrix.ops.cluster_files.hosts import write_archives
+from veltrix.ops.cluster_files.hosts import open_credentials, write_archives
 from veltrix.ops.cluster_files.inputs import read_inputs
+from veltrix.ops.cluster_files.public_certificate import create_acme_account
 from veltrix.ops.cluster_files.topology import SERVICES
 from veltrix.ops.findings import Level
 from veltrix.ops.preflight.configuration import judge_configuration
@@ -40,7 +41,7 @@ def generate(directory, hosts=NAMES):
 
 
 def test_each_secret_is_readable_only_where_it_is_needed(directory):
-    """No service gets another database role's password, and no host gets the CA key or the secret seed."""
+    """No service gets another database role's password, and no host gets the CA key."""
     directory.chmod(0o755)
     files = generate(directory)
 
@@ -48,7 +49,9 @@ def test_each_secret_is_readable_only_where_it_is_needed(directory):
         return {reader for reader, content in files.values() if secret in content}
 
     passwords = tomllib.loads(files["/etc/veltrix/passwords.toml"][1].decode())
-    assert {role: readers(password.encode()) - {"root"} for role, password in passwords.items()} == {
+    assert {
+        role: readers(password.encode()) - {"root", "postgres"} for role, password in passwords.items()
+    } == {
         "veltrix_owner": set(),
         "veltrix_audit": set(),
         "veltrix_registration": {"veltrix-registration"},
@@ -57,18 +60,27 @@ def test_each_secret_is_readable_only_where_it_is_needed(directory):
     }
     secrets = {path.name: path.read_bytes() for path in (directory / "secrets").iterdir()}
     assert readers(secrets["master.key"]) == {"root", "veltrix-registration", "veltrix-notification"}
-    assert readers(secrets["ca.key"]) == readers(secrets["seed"]) == set()
+    assert readers(secrets["ca.key"]) == set()
     assert readers(b"repo1-cipher-pass") == {"postgres"}
-    assert "everybody" not in readers(b"PRIVATE KEY")
+    for secret in (
+        "PRIVATE KEY",
+        "account's password",
+        *open_credentials(directory).passwords.by_purpose.values(),
+    ):
+        assert "everybody" not in readers(secret.encode())
     assert [path for path in (directory, *directory.rglob("*")) if path.stat().st_mode & 0o077] == []
 
 
 @pytest.mark.parametrize("hosts", [[], NAMES[::-1]])
-def test_second_run_changes_only_certificates(directory, hosts):
+def test_second_run_changes_only_discarded_certificates(directory, hosts):
     """Passwords, keys and node ids stay the same, even if the hosts are omitted or reordered."""
-    first, second = generate(directory), generate(directory, hosts)
+    first = generate(directory)
+    assert generate(directory, hosts) == first
+    open_credentials(directory).discard_certificates()
+    second = generate(directory, hosts)
     assert {path.rpartition("/")[2] for path in first if first[path] != second[path]} == {
         "tls.pem",
+        "login.pem",
         "public.pem",
     }
 
@@ -100,6 +112,9 @@ def test_generated_settings_are_fit_for_production(directory, tmp_path):
         (NAMES, {"settings.toml": f"{MINIMAL_SETTINGS}[smtp]\nport = 0"}, "smtp.port"),
         (NAMES, {"backup.conf": "repo1-path=/backups"}, r"\[global\]"),
         (NAMES, {"public.pem": "text"}, "certificate chain"),
+        (NAMES, {"deployment.toml": 'kafka_url = "http://example.org"'}, "kafka_url"),
+        (NAMES, {"deployment.toml": 'user = "admin"'}, "unknown field `user`"),
+        (NAMES, {"deployment.toml": 'trusted_networks = ["office"]'}, "'office'"),
     ],
 )
 def test_bad_input_is_explained_and_nothing_is_written(directory, hosts, files, problem):
@@ -119,3 +134,24 @@ def test_existing_cluster_refuses_changed_hosts_or_missing_secrets(directory):
     shutil.rmtree(directory / "secrets")
     with pytest.raises(ConfigError, match="restore it from your copy"):
         generate(directory)
+
+
+def test_archive_never_has_the_certificate_from_acme(directory):
+    create_acme_account(open_credentials(directory).directory)
+    files = generate(directory)
+    assert b"crt acme.pem" in files["/etc/haproxy/haproxy.cfg"][1]
+    assert "/etc/veltrix/haproxy/acme.pem" not in files
+
+
+def test_new_passwords_leave_the_keys_and_kafka_alone(directory):
+    old_files, credentials = generate(directory), open_credentials(directory)
+    old_passwords = credentials.passwords
+    old_passwords.changed().save(credentials.directory)
+    files = generate(directory)
+    content = b"".join(content for _, content in files.values())
+    assert [purpose for purpose, old in old_passwords.by_purpose.items() if old.encode() in content] == [
+        "backup"
+    ]
+    assert credentials.password("identity") == old_passwords.by_purpose["identity"]
+    for name in ("master.key", "ca.pem", "kafka/server.properties"):
+        assert files[f"/etc/veltrix/{name}"] == old_files[f"/etc/veltrix/{name}"]

@@ -29,7 +29,7 @@ WantedBy=multi-user.target
 
 
 @contextmanager
-def debian(system: Path) -> Iterator[Path]:
+def debian(system: Path, release="bookworm", options=(f"--include={PACKAGES}",)) -> Iterator[Path]:
     """Install Debian into the given directory, and delete it after the block."""
     missing = [tool for tool in REQUIRED_TOOLS if shutil.which(tool) is None]
     if missing or os.geteuid() != 0:
@@ -37,7 +37,7 @@ def debian(system: Path) -> Iterator[Path]:
     system.mkdir()
     system.chmod(0o755)  # it is the root directory of all users
     try:
-        run("debootstrap", f"--include={PACKAGES}", "bookworm", str(system))
+        run("debootstrap", *options, release, str(system))
         for file in HOST_FILES:
             if Path("/", file).exists():
                 shutil.copyfile(Path("/", file), system / file)

@@ -1,6 +1,6 @@
-"""Tests that HAProxy, pgBackRest and Bash accept the files that are generated for a cluster's hosts.
+"""Tests that HAProxy, pgBackRest, the monitoring and Bash accept the files for a cluster's hosts.
 
-The files are only validated here. test_three_hosts.py runs a cluster with them.
+The files are only validated here. test_deployment.py runs a cluster with them.
 """
 
 import subprocess
@@ -9,17 +9,20 @@ import pytest
 
 from tests.support.cluster.guide import write_inputs
 from tests.support.programs import program
-from veltrix.ops.cluster_files.hosts import write_archives
+from veltrix.ops.cluster_files.hosts import open_credentials, write_archives
 from veltrix.ops.cluster_files.inputs import read_inputs
+from veltrix.ops.cluster_files.public_certificate import create_acme_account
 
 
 @pytest.fixture
-def root(tmp_path):
+def root(tmp_path, request):
     """The unpacked archive of a host whose backups are in a directory."""
     directory = write_inputs(tmp_path / "cluster")
     (directory / "backup.conf").write_text(
         f"[global]\nrepo1-path={tmp_path}/backups\nlock-path={tmp_path}/locks"
     )
+    if getattr(request, "param", None) == "ACME":
+        create_acme_account(open_credentials(directory).directory)
     archive = write_archives(directory, read_inputs(directory, ["127.0.0.1", "127.0.0.2", "127.0.0.3"]))[0]
     run("tar", "--extract", "--no-same-owner", "--file", archive, "--directory", tmp_path)
     return tmp_path
@@ -31,13 +34,16 @@ def run(*command):
     return result.stdout
 
 
+@pytest.mark.parametrize("root", ["supplied", "ACME"], indirect=True)
 def test_load_balancer_and_scripts_are_valid(root):
     """HAProxy loads its configuration and certificates without a warning."""
     file = root / "etc/haproxy/haproxy.cfg"
     lines = [line for line in file.read_text().splitlines() if not line.startswith(("    user", "    group"))]
     file.write_text("\n".join([*lines, ""]).replace("/etc/veltrix", f"{root}/etc/veltrix"))
+    (root / "etc/veltrix/haproxy/acme.pem").symlink_to("placeholder.pem")
     run(program("haproxy"), "-c", "-dW", "-f", file)
-    run("bash", "-n", root / "usr/local/sbin/veltrix-host")
+    for script in (root / "usr/local/sbin/veltrix-host", *(root / "usr/local/lib/veltrix").iterdir()):
+        run("bash", "-n", script)
     run("sh", "-n", root / "etc/veltrix/etcd-users.sh")
 
 
@@ -58,3 +64,10 @@ def test_each_remote_server_has_its_own_tcp_timeout(root):
     """Without the timeout, a request to a vanished host hangs for as long as TCP retransmits."""
     lines = (root / "etc/haproxy/haproxy.cfg").read_text().splitlines()
     assert {"tcp-ut" in line for line in lines if "server" in line and ":8443" in line} == {True}
+
+
+def test_monitoring_is_valid(root):
+    file = root / "etc/veltrix/prometheus/prometheus.yml"
+    file.write_text(file.read_text().replace("/etc/veltrix", f"{root}/etc/veltrix"))
+    assert "rules found" in run(program("promtool"), "check", "config", file)
+    assert "1 receivers" in run(program("amtool"), "check-config", file.with_name("alertmanager.yml"))

@@ -1,0 +1,1 @@
+"""Sets up and maintains a cluster's hosts with Ansible."""

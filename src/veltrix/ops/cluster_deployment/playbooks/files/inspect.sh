@@ -1,0 +1,27 @@
+#!/bin/bash
+# Prints the state of this host as YAML, and changes nothing. The arguments are the other hosts' names.
+
+answer() { if "$@" >/dev/null 2>&1; then echo true; else echo false; fi; }
+
+source /etc/os-release
+cat <<END
+system: "$ID ${VERSION_ID:-}"
+authority_checksum: "$([ ! -e /etc/veltrix/ca.pem ] || sha256sum /etc/veltrix/ca.pem | cut -d ' ' -f 1)"
+password_generation: $(cat /etc/veltrix/password-generation 2>/dev/null || echo 0)
+has_data: $(answer compgen -G '/var/lib/veltrix-*/data*')
+has_etcd_data: $(answer test -e /var/lib/veltrix-etcd/data)
+is_deployed: $(answer test -e /var/lib/veltrix-host/services)
+serves: $(answer systemctl is-enabled veltrix.target)
+is_primary: $(answer test -e /var/lib/veltrix-postgres/data/postmaster.pid \
+    -a ! -e /var/lib/veltrix-postgres/data/standby.signal)
+unfinished: "$(cat /var/lib/veltrix-host/unfinished 2>/dev/null)"
+ssh_ports: [$({
+    sshd -T | sed -n 's/^listenaddress .*://p'
+    systemctl --quiet is-active ssh.socket && systemctl show --value --property Listen ssh.socket |
+        sed -En 's/.*:([0-9]+) .*/\1/p'
+} | sort -u | paste -sd ,)]
+addresses:
+END
+for host; do
+    echo "  '$host': [$(getent ahostsv4 "$host" | cut -d ' ' -f 1 | grep -v '^127[.]' | sort -u | paste -sd ,)]"
+done

@@ -1,0 +1,4 @@
+- name: Record the end
+  ansible.builtin.file:
+    path: /var/lib/veltrix-host/unfinished
+    state: absent

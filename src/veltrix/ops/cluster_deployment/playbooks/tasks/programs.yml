@@ -1,0 +1,32 @@
+- name: Install Debian's packages
+  ansible.builtin.script: files/install.sh debian_packages
+  register: result
+  changed_when: "'changed: ' in result.stdout"
+
+- name: Upload the package of Veltrix
+  ansible.builtin.copy:
+    src: "{{ package }}"
+    dest: /var/lib/veltrix-host/{{ package | basename }}
+    mode: "0600"
+
+- name: Install Kafka
+  ansible.builtin.script: files/install.sh kafka {{ kafka_version }} {{ kafka_url }} {{ kafka_keys_url }}
+  register: result
+  changed_when: "'changed: ' in result.stdout"
+
+- name: Install Veltrix and Patroni
+  ansible.builtin.script: >-
+    files/install.sh python_programs /var/lib/veltrix-host/{{ package | basename }} {{ python_index_url }}
+  register: result
+  changed_when: "'changed: ' in result.stdout"
+
+- name: Install Grafana
+  ansible.builtin.script: files/install.sh grafana {{ grafana_url }} {{ grafana_fingerprint | replace(" ", "") }}
+  register: grafana
+  changed_when: "'changed: ' in grafana.stdout"
+  failed_when: false
+
+- name: Warn if Grafana's repository has failed
+  ansible.builtin.debug:
+    msg: "WARNING: {{ grafana.stderr_lines | last | default('the installation failed') }}"
+  when: grafana.rc != 0

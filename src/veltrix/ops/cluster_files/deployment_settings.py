@@ -1,0 +1,31 @@
+"""The settings in a cluster's optional `deployment.toml`: SSH, the firewall and the download sources."""
+
+from __future__ import annotations
+
+from ipaddress import ip_network
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+# No spaces or quotes, because the URLs are written into scripts and apt's sources.
+_HttpsUrl = Annotated[str, Meta(pattern=r"^https://[\w.:/@%+~-]+$")]
+
+
+class DeploymentSettings(Struct, frozen=True, forbid_unknown_fields=True):
+    """docs/operators/cluster.md describes each setting."""
+
+    ssh_user: str = "root"
+    trusted_networks: tuple[str, ...] = ()
+    acme_url: _HttpsUrl = "https://acme-v02.api.letsencrypt.org/directory"
+    python_index_url: _HttpsUrl = ""
+    kafka_version: Annotated[str, Meta(pattern=r"^\d+\.\d+\.\d+$")] = "4.3.1"
+    kafka_url: _HttpsUrl = "https://archive.apache.org/dist/kafka"
+    kafka_keys_url: _HttpsUrl = "https://downloads.apache.org/kafka/KEYS"
+    grafana_url: _HttpsUrl = "https://apt.grafana.com"
+    grafana_fingerprint: Annotated[str, Meta(pattern=r"^[0-9A-Fa-f ]{40,}$")] = (
+        "B53AE77BADB630A683046005963FA27710458545"
+    )
+
+    def __post_init__(self) -> None:
+        for network in self.trusted_networks:
+            ip_network(network)

@@ -1,0 +1,118 @@
+"""Tests what `veltrix cluster deploy` and the routine commands do before Ansible runs."""
+
+import zipfile
+from pathlib import Path
+
+import pytest
+
+import veltrix
+from tests.support.cluster.guide import PUBLIC_NAME, write_inputs
+from tests.support.cluster.machines import NAMES
+from veltrix.ops.cluster_deployment.deployment import Deployment, PlaybookFailed, locked
+from veltrix.ops.cluster_files import credentials
+from veltrix.ops.cluster_files.passwords import Passwords
+
+PACKAGE = f"veltrix-{veltrix.__version__}-py3-none-any.whl"
+DEPLOY = ("deploy", *NAMES, "--package", PACKAGE)
+
+
+class Operator:
+    """Runs commands with a stand-in for Ansible, which fails for the playbook `failing`."""
+
+    def __init__(self, directory, run):
+        self.directory, self._run = directory, run
+        self.playbooks, self.failing = [], None
+
+    def run(self, *arguments):
+        result = self._run("cluster", *arguments)
+        return result.returncode, " ".join(result.stderr.split())
+
+    def run_ansible(self, playbook, _options):
+        self.playbooks.append(playbook)
+        if playbook == self.failing:
+            raise PlaybookFailed
+
+    def supply_certificate(self, name, days):
+        authority = credentials.Credentials(self.directory.with_name("authority"))
+        authority.create()
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(credentials, "CERTIFICATE_DAYS", days)
+            (self.directory / "public.pem").write_bytes(authority.issue("site", [name])["tls.pem"])
+
+
+@pytest.fixture
+def operator(tmp_path, run_in_process, monkeypatch):
+    operator = Operator(write_inputs(tmp_path / "cluster"), run_in_process)
+    zipfile.ZipFile(tmp_path / PACKAGE, "w").close()
+    monkeypatch.setattr(Deployment, "_run_ansible", operator.run_ansible)
+    return operator
+
+
+@pytest.mark.parametrize(
+    ("name", "days", "reason"),
+    [
+        (PUBLIC_NAME, -0.5, "expired on"),
+        ("example.org", 90, "is for example.org, not"),
+        ("*.org", 90, "is for"),
+    ],
+)
+def test_bad_certificate_stops_a_deployment_but_no_recovery(operator, name, days, reason):
+    operator.supply_certificate(name, days)
+    code, error = operator.run(*DEPLOY)
+    assert (code, reason in error, operator.playbooks) == (2, True, [])
+    for recovery in [("generate", *NAMES), (*DEPLOY, "--install-only"), ("replace", NAMES[0])]:
+        code, warning = operator.run(*recovery)
+        assert (code, reason in warning) == (0, True)
+
+
+@pytest.mark.parametrize("name", [PUBLIC_NAME, "*.example.org"])
+def test_valid_certificate_is_accepted(operator, name):
+    operator.supply_certificate(name, 90)
+    assert operator.run(*DEPLOY) == (0, "")
+
+
+def test_mistyped_host_can_be_corrected(operator):
+    operator.failing = "inspect"
+    assert operator.run("deploy", "a.intrenal", *DEPLOY[2:])[0] == 3
+    operator.failing = None
+    assert operator.run(*DEPLOY) == (0, "")
+
+
+def test_interrupted_change_goes_on_with_the_same_passwords(operator):
+    operator.run(*DEPLOY)
+    operator.failing = "deploy"
+    assert operator.run("change-passwords")[0] == 3
+    pending = Passwords.load(operator.directory / "secrets")
+    operator.failing = None
+    assert operator.run("change-passwords") == (0, "")
+    assert Passwords.load(operator.directory / "secrets") == Passwords(pending.by_purpose, generation=1)
+
+
+@pytest.mark.parametrize("command", ["change-passwords", "renew-certificates"])
+def test_secrets_stay_while_redundancy_is_missing(operator, command):
+    def secrets():
+        return set(map(Path.read_bytes, (operator.directory / "secrets").iterdir()))
+
+    operator.run(*DEPLOY)
+    before, operator.failing = secrets(), "check"
+    assert (operator.run(command)[0], secrets()) == (3, before)
+
+
+def test_second_command_is_refused_while_the_first_runs(operator):
+    with locked(operator.directory):
+        assert "in use by another command" in operator.run(*DEPLOY)[1]
+    assert operator.playbooks == []
+
+
+@pytest.mark.parametrize(
+    ("arguments", "problem"),
+    [
+        (("deploy", *NAMES), f"--package {PACKAGE}"),
+        (("deploy", *NAMES, "--package", "cluster/backup.conf"), "is not the package"),
+        (("patch", "--directory", "elsewhere"), "--directory"),
+    ],
+)
+def test_missing_input_is_explained(operator, arguments, problem):
+    code, error = operator.run(*arguments)
+    assert problem in error
+    assert (code, operator.playbooks) == (2, [])
