@@ -115,8 +115,12 @@ test-fast: lint test-unit ## lint, types and all tests that need no browser, eng
 test-system: engines ## the tests that need a browser, an engine or another process
 	$(PYTEST) tests/system $(ALONGSIDE) --durations=10 -m "not slow"
 
-test-full: tools ## all tests, slow ones too, with every planted bug and fault and more examples (about two hours)
-	$(PYTEST) tests $(ALONGSIDE) --durations=10 --full
+# Each of these needs the whole machine.
+CONTAINER_TESTS := $(patsubst %,tests/system/%.py,cluster/test_three_hosts cluster/test_absent_hosts \
+	cluster/test_deployment deploy/test_containers deploy/test_kubernetes)
+test-full: tools ## all tests, slow ones too, with every planted bug and fault and more examples (several hours)
+	$(PYTEST) tests $(ALONGSIDE) --durations=10 --full $(addprefix --ignore ,$(CONTAINER_TESTS))
+	$(PYTEST) $(CONTAINER_TESTS) --full
 
 test-rules: $(DEV) ## only the project rules
 	$(PYTEST) tests/fast/project

@@ -54,7 +54,8 @@ def pack(folder: Path, archive: Path, time_s: int) -> None:
     """An archive whose bytes depend on the files' names and contents only."""
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as tar:
-        for file in sorted(path for path in folder.rglob("*") if path.is_file()):
+        tree = os.walk(folder, followlinks=True)
+        for file in sorted(Path(parent, name) for parent, _, names in tree for name in names):
             entry = tarfile.TarInfo(file.relative_to(folder.parent).as_posix())
             entry.size, entry.mtime, entry.mode = file.stat().st_size, time_s, 0o644
             with file.open("rb") as content:

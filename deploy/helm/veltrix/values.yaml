@@ -52,6 +52,14 @@ networkPolicy:
   # Who may read metrics of the services without a public port.
   metricsFrom: []
 
+monitoring:
+  # A PodMonitor, and a PrometheusRule with the alerts. Without the operator, see ../prometheus.yml.
+  prometheusOperator: false
+  # ConfigMaps that the sidecar of Grafana's chart loads.
+  dashboards: false
+  # The labels by which your Prometheus selects these resources, such as {release: kube-prometheus-stack}.
+  labels: {}
+
 cluster:
   enabled: false
   # Secret with the file master.key: 32 random bytes that must never change.

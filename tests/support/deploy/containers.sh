@@ -11,19 +11,35 @@ $1 stop --time 60 alone
 $1 inspect --format 'ended with {{.State.ExitCode}}' alone
 
 # deploy/compose/compose.yaml
-compose="$2 --project-name veltrix-test --file deploy/compose/compose.yaml"
+podman=$1 compose=$2
+trap '$compose --profile cluster logs --tail 5 >&2; $compose --profile cluster down --volumes --timeout 1' EXIT
+post() { curl --silent --insecure --fail-with-body -X POST -H 'Content-Type: application/json' -H 'Prefer: wait=20' "$@"; }
+eventually() { timeout 180 sh -c "until $1; do sleep 2; done"; }
+
+sell_a_ticket() { # SERVICE URL
+    local veltrix="$podman exec veltrix-test_$1_1 veltrix" login event
+    answers "$2/time"
+    $veltrix member invite --organizer acme --email you@example.org
+    login="Authorization: Bearer $($veltrix key create --organizer acme --json | grep -o 'vk_[^"]*')"
+    event=$(post "$2/v1/events" -H "$login" -d '{
+        "slug": "evening", "title": "Evening", "time_zone": "Europe/Berlin",
+        "starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00",
+        "pools": [{"key": "hall", "capacity": 2}], "categories": [{"key": "seat", "title": "Seat", "pools": ["hall"]}]
+    }' | grep -o 'evt_[0-9a-f]*' | head -n 1)
+    post "$2/v1/events/$event/open" -H "$login" --output /dev/null
+    post "$2/v1/events/$event/registrations" \
+        -d '{"contact": {"name": "Ada Lovelace", "email": "'"$1"'@example.org"}, "seats": [{"category": "seat"}]}' |
+        sed 's/.*"status":"confirmed".*/ticket confirmed/'
+    curl --silent --insecure --output /dev/null --write-out 'metrics %{http_code}\n' "$2/metrics"
+    eventually "$podman logs veltrix-test_mail_1 2>&1 | grep '^To: Ada Lovelace <$1@'"
+}
+
 $compose up --no-build --detach
-answers https://localhost/
-ours=veltrix-test_veltrix_1
-$1 exec $ours veltrix member invite --organizer acme --email you@example.org
-key=$($1 exec $ours veltrix key create --organizer acme --json | grep -o 'vk_[^"]*')
-event=$(curl --silent --insecure https://localhost/v1/events -H "Authorization: Bearer $key" -H 'Content-Type: application/json' -d '{
-  "slug": "evening", "title": "Evening", "time_zone": "Europe/Berlin", "starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00",
-  "pools": [{"key": "hall", "capacity": 2}], "categories": [{"key": "seat", "title": "Seat", "pools": ["hall"]}]
-}' | grep -o 'evt_[0-9a-f]*' | head -n 1)
-curl --silent --insecure --output /dev/null -X POST "https://localhost/v1/events/$event/open" -H "Authorization: Bearer $key"
-curl --silent --insecure "https://localhost/v1/events/$event/registrations" -H 'Content-Type: application/json' \
-  -d '{"contact": {"name": "Ada Lovelace", "email": "ada@example.org"}, "seats": [{"category": "seat"}]}'
-curl --silent --insecure --output /dev/null --write-out 'metrics %{http_code}\n' https://localhost/metrics
-timeout 60 sh -c "until $1 logs veltrix-test_mail_1 2>&1 | grep '^To: Ada Lovelace'; do sleep 1; done"
-$compose down --volumes
+sell_a_ticket veltrix https://localhost
+$compose down
+
+$compose --profile cluster up --no-build --detach
+sell_a_ticket registration https://localhost:8443
+$podman exec veltrix-test_registration_1 veltrix audit
+eventually "$podman exec veltrix-test_prometheus_1 promtool query instant http://localhost:9090 'sum(up)' | grep '=> 5 '"
+$podman logs veltrix-test_grafana_1

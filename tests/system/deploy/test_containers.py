@@ -1,113 +1,65 @@
-"""Builds and runs the container image and the compose file without a registry, on a debootstrap base
-image.
-"""
+"""Runs the container image and the compose file. Local builds replace the images of other projects."""
 
 import json
-import os
 import shutil
-import subprocess
-import sys
-import tempfile
-from pathlib import Path
 
 import pytest
 
-from tests.support.deploy import podman
-from tests.support.engines import unavailable
-from tests.support.paths import ROOT
-from tests.support.programs import installed, program
-
-BASE_PACKAGES = "ca-certificates,python3,python3-venv,python3-aiosmtpd"
-HOST_MOUNTS = ("/etc/ssl/certs", "/etc/pip.conf", "/etc/conda")  # the host's package sources
-REQUIRED_TOOLS = (
-    "aardvark-dns",
-    "curl",
-    "debootstrap",
-    "ip",
-    "iptables",
-    "go",
-    "netavark",
-    "podman",
-    "runc",
-    "unshare",
-)
-TOOL_PATH = f"{os.environ['PATH']}:/usr/lib/podman:/usr/libexec/podman"
-STAND_IN_IMAGES = {  # registry images in compose.yaml, and the command of each local stand-in
-    "caddy:2": "caddy run --config /etc/caddy/Caddyfile --adapter caddyfile",
-    "axllent/mailpit:v1.27": "python3 -u -m aiosmtpd -n -l 0.0.0.0:1025 "
-    "-c aiosmtpd.handlers.Debugging stdout",
-}
+import veltrix
+from tests.support.deploy.images import BASE, BUILD_OPTIONS, require_root_and, run
+from tests.support.paths import SUPPORT
+from tests.support.programs import installed
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(7200)]  # it downloads a system and installs it
 
-
-def run(*command, **options):
-    """Run a command and return its output."""
-    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False, **options)
-    assert result.returncode == 0, result.stdout[-6000:] + result.stderr[-6000:]
-    return result.stdout
-
-
-@pytest.fixture(scope="module")
-def storage():
-    """A podman storage directory whose only image is a minimal Debian, `localhost/base`."""
-    missing = [tool for tool in REQUIRED_TOOLS if shutil.which(tool, path=TOOL_PATH) is None]
-    if missing or os.geteuid() != 0:
-        unavailable(", ".join(missing) or "root, to run containers")
-    directory = Path(tempfile.mkdtemp(prefix="veltrix-test-containers-", dir="/var/tmp"))
-    base = directory / "base"
-    run("debootstrap", "--variant=minbase", f"--include={BASE_PACKAGES}", "bookworm", str(base))
-    shutil.copytree(run("go", "env", "GOROOT").strip(), base / "usr/local/go")
-    run("tar", "--directory", str(base), "--create", "--file", f"{directory}/base.tar", ".")
-    run(*podman.command(str(directory), "import", f"{directory}/base.tar", "localhost/base"))
-    yield str(directory)
-    subprocess.run(podman.command(str(directory), "rm", "--all", "--force"), check=False, capture_output=True)
-    subprocess.run(
-        podman.command(str(directory), "rmi", "--all", "--force"), check=False, capture_output=True
-    )
-    shutil.rmtree(directory, ignore_errors=True)
+IMAGE = f"veltrix:{veltrix.__version__}"
+INSTALL = "RUN apt-get update && apt-get install --yes --no-install-recommends"
+STAND_IN_IMAGES = {
+    "caddy:2": f"{INSTALL} caddy\nCMD exec caddy run --config /etc/caddy/Caddyfile",
+    "axllent/mailpit:v1.27": "CMD exec python3 -u -m aiosmtpd -n -l 0.0.0.0:1025\nSTOPSIGNAL SIGINT",
+    "apache/kafka:4.3.1": f"""{INSTALL} default-jre-headless
+        COPY . /opt/kafka
+        CMD exec bash /opt/kafka/kafka.sh""",
+    "postgres:17": f"""{INSTALL} postgresql-17 && install -d -o postgres /var/lib/postgresql/data
+        USER postgres
+        ENV PATH=/usr/lib/postgresql/17/bin:/usr/bin PGDATA=/var/lib/postgresql/data
+        STOPSIGNAL SIGINT
+        CMD initdb; echo host all all all $POSTGRES_HOST_AUTH_METHOD >$PGDATA/pg_hba.conf; \
+            exec postgres -i""",
+    "prom/prometheus:v3.5.0": f"{INSTALL} prometheus\nCMD exec prometheus",
+    "grafana/grafana:12.1.0": "CMD ls /var/lib/grafana/dashboards/veltrix",
+}
 
 
-@pytest.fixture(scope="module")
-def image(storage):
-    """The image, built as the manual says."""
-    mounts = [f"--volume={path}:{path}:ro" for path in HOST_MOUNTS if Path(path).exists()]
-    options = ["--format=docker", "--isolation=chroot", "--network=host", *mounts]
-    build_arguments = [
-        "--build-arg=BASE=localhost/base",
-        "--build-arg=GO=localhost/base",
-        "--build-arg=VERSION=1.2.3",
-    ]
-    file = "--file=deploy/image/Dockerfile"
-    run(*podman.command(storage, "build", *options, *build_arguments, file, "--tag=veltrix", "."))
-    return "localhost/veltrix"
-
-
-def test_image_has_a_version_label_a_health_check_and_a_non_root_user(storage, image):
-    (metadata,) = json.loads(run(*podman.command(storage, "image", "inspect", image)))
-    assert metadata["Labels"]["org.opencontainers.image.version"] == "1.2.3"
+def test_image_has_a_version_label_a_health_check_and_a_non_root_user(images):
+    (metadata,) = json.loads(run(images.podman, "image", "inspect", IMAGE))
+    assert metadata["Labels"]["org.opencontainers.image.version"] == veltrix.__version__
     assert metadata["Healthcheck"]["Test"][0] == "CMD"
     config = metadata["Config"]
     assert (config["User"], config["Entrypoint"], config["Cmd"]) == ("10001:10001", ["veltrix"], ["serve"])
 
 
-@pytest.mark.usefixtures("image")
-def test_people_register_in_containers(storage, tmp_path):
-    """The image serves alone, and behind Caddy with the compose file, whose mailbox gets the mail."""
-    shutil.copy(program("caddy"), tmp_path / "caddy")
-    for name, command in STAND_IN_IMAGES.items():
-        lines = ["FROM localhost/base", "COPY caddy /usr/bin/", f"CMD {json.dumps(command.split())}"]
-        (tmp_path / "Dockerfile").write_text("\n".join(lines))
-        run(*podman.command(storage, "build", "--isolation=chroot", f"--tag={name}", str(tmp_path)))
-    wrapper = tmp_path / "podman"
-    wrapper.write_text(f'#!/bin/sh\nexec {sys.executable} {podman.__file__} {storage} "$@"\n')
-    wrapper.chmod(0o755)
-    compose = f"{installed('release')}/bin/podman-compose --podman-path {wrapper}"
-    script = str(Path(podman.__file__).with_name("containers.sh"))
-    output = run("unshare", "--net", "bash", script, str(wrapper), compose)
-    assert "The deployment works" in output
-    assert "ended with 0" in output
-    assert "https://localhost/console/sign-in/" in output
-    assert '"status":"confirmed"' in output
-    assert "metrics 404" in output
-    assert "To: Ada Lovelace <ada@example.org>" in output
+def test_people_register_in_containers(images, tmp_path):
+    """The image serves alone, behind Caddy with the compose file, and as that file's cluster."""
+    require_root_and("aardvark-dns", "curl", "ip", "iptables", "netavark", "unshare")
+    context = shutil.copytree(installed("kafka"), tmp_path / "kafka")
+    shutil.copy(SUPPORT / "deploy/kafka.sh", context)
+    for name, instructions in STAND_IN_IMAGES.items():
+        images.build(name, instructions, context)
+    run(images.podman, "tag", IMAGE, "veltrix")
+    run(images.podman, "tag", BASE, "debian:trixie-slim")
+    compose = [f"{installed('release')}/bin/podman-compose", f"--podman-path={images.podman}"]
+    compose += ["--project-name=veltrix-test", "--file=deploy/compose/compose.yaml"]
+    build_options = f"--podman-build-args=--pull=never {' '.join(BUILD_OPTIONS)}"
+    run(*compose, build_options, "--profile=cluster", "build", "etcd")
+
+    output = run(
+        "unshare", "--net", "bash", SUPPORT / "deploy/containers.sh", images.podman, " ".join(compose)
+    )
+
+    for text in ("The deployment works", "ended with 0", "VERDICT PASS", "veltrix-overview.json"):
+        assert text in output
+    for url in ("https://localhost", "https://localhost:8443"):
+        assert f"{url}/console/sign-in/" in output
+    for text in ("ticket confirmed", "metrics 404", "To: Ada Lovelace"):
+        assert output.count(text) == 2

@@ -5,6 +5,7 @@ Contradictory settings are rejected earlier, when the configuration is loaded.
 
 from __future__ import annotations
 
+import os
 import shutil
 import stat
 import time
@@ -405,8 +406,8 @@ def judge_files(loaded_config: LoadedConfig) -> Iterator[Finding]:
             mode = stat.S_IMODE(path.stat().st_mode)
         except OSError:
             continue  # reported by the code that needs the file
-        if mode & _GROUP_AND_OTHER_BITS and not _is_shared_only_with_service(
-            path, mode, config.data.directory
+        if mode & _GROUP_AND_OTHER_BITS and not (
+            _is_shared_only_with_service(path, mode, config.data.directory) or _is_mounted_by_kubernetes(path)
         ):
             safe_mode = "700" if path.is_dir() else "600"
             yield danger(
@@ -416,6 +417,11 @@ def judge_files(loaded_config: LoadedConfig) -> Iterator[Finding]:
                 "other users of this machine can read or replace it",
                 f"run chmod {safe_mode} {path}; the owner must be the user that Veltrix runs as",
             )
+
+
+def _is_mounted_by_kubernetes(path: Path) -> bool:
+    """Volumes and secrets belong to root, so a pod cannot change their modes. The pod has no other users."""
+    return "KUBERNETES_SERVICE_HOST" in os.environ and path.stat().st_uid == 0 != os.geteuid()
 
 
 def _is_shared_only_with_service(path: Path, mode: int, data: Path) -> bool:

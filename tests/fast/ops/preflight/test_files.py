@@ -69,3 +69,12 @@ def test_single_machine_data_directory_must_be_private(tmp_path):
     tmp_path.chmod(0o755)
     findings = judge_files(load_valid_config(data_directory=str(tmp_path), **engines))
     assert describe_findings(findings, "readable_secret") == [f"{tmp_path} (data.directory): mode 0755"]
+
+
+def test_files_of_root_are_accepted_only_in_a_pod(monkeypatch):
+    loaded = load_valid_config(None, etcd_key_file="/etc/passwd", etcd_certificate_file="/etc/passwd")
+    monkeypatch.setattr("os.geteuid", lambda: 10001)
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+    assert list(judge_files(loaded)) == []
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST")
+    assert [finding.code for finding in judge_files(loaded)] == ["readable_secret"]

@@ -1,0 +1,1 @@
+../../../prometheus/veltrix.rules.yml
