@@ -41,6 +41,9 @@ DELETE FROM ledger.guests;
 DELETE FROM notification.positions; DELETE FROM notification.mail_usage;
 -- Deleted rows would stay in indexes and statistics, and affect the next test's plans.
 TRUNCATE notification.notices, ledger.registrations, ledger.decisions, ledger.facts;
+DELETE FROM pg_statistic WHERE starelid = ANY (
+    '{notification.notices, ledger.registrations, ledger.decisions, ledger.facts}'::regclass[]
+);
 DELETE FROM notification.jobs; DELETE FROM notification.holds;
 DELETE FROM registration.api_keys; DELETE FROM notification.attempts; DELETE FROM notification.targets;
 DELETE FROM notification.bounces; DELETE FROM outreach.endpoints; DELETE FROM outreach.suppressions;

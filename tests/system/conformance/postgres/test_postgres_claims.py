@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import AsyncIterator, Iterable
 from dataclasses import replace
 from pathlib import Path
@@ -62,9 +63,23 @@ async def accept(store: CountingNotices, claimed: list[ClaimedNotice]) -> None:
     await store.finish([attempt_result(claim, NoticeStatus.ACCEPTED) for claim in claimed])
 
 
-async def test_claim_is_a_short_scan_with_plans_from_an_almost_empty_table(store: CountingNotices):
+@pytest.mark.parametrize("statistics", ["none", "one pending mail", "only sent mails"])
+async def test_claim_is_a_short_scan_with_plans_from_an_almost_empty_table(
+    store: CountingNotices, postgres_server: PostgresServer, monkeypatch, statistics
+):
     """Each order has a cancellation and a refund that waits for it. Other mails are not due yet."""
-    await enqueue_notices(store, *mails("first", "confirmed", 1))
+    monkeypatch.setattr("veltrix.adapters.postgres.server.SLOW_CALL_S", math.inf)
+    async with superuser(postgres_server) as admin:
+        if statistics == "only sent mails":
+            await enqueue_notices(store, *mails("earlier", "confirmed", 1_000))
+            await admin.execute("""
+                UPDATE notification.notices SET status = 'attempting';
+                UPDATE notification.notices SET status = 'accepted', due_ms = NULL;
+                ANALYZE notification.notices; TRUNCATE notification.notices
+            """)
+        await enqueue_notices(store, *mails("first", "confirmed", 1))
+        if statistics == "one pending mail":
+            await admin.execute("ANALYZE notification.notices")
     await accept(store, await store.claim(100, 8, LEASE_MS))
     cancellations = mails("acme", "event_cancelled", 1_000)
     refunds = [replace(mail, id=f"{mail.id}+", partition=1, kind="refunded") for mail in cancellations]

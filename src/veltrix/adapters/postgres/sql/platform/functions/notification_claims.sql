@@ -65,25 +65,27 @@ BEGIN
         FROM (
             SELECT lost.place, coalesce(s.hold, o_hold) AS hold FROM lost
             LEFT JOIN unnest(s_name, s_hold) AS s(name, hold) ON s.name = lost.target
-        ) l WHERE n.place = l.place RETURNING 1
+        ) l WHERE n.place = l.place
+            AND EXISTS (SELECT FROM lost)  -- a plan for a small table would read all notices to find none
+        RETURNING 1
     )
     SELECT count(*) INTO v_lost FROM moved;
     RETURN v_lost;
 END
 $$;
 
--- Ends notices that are too late to be sent.
+-- Ends notices that are too late to be sent. Without a sort, only `notices_expiring` can serve the order.
 CREATE OR REPLACE FUNCTION notification.expire(
     p_now_ms bigint, OUT pending bigint, OUT unknown bigint
-) LANGUAGE plpgsql AS $$
+) LANGUAGE plpgsql SET enable_sort = off AS $$
 BEGIN
     WITH over AS (
         SELECT place, status FROM notification.notices
         WHERE expires_ms IS NOT NULL AND expires_ms <= p_now_ms AND status IN ('pending', 'unknown')
-        FOR UPDATE SKIP LOCKED
+        ORDER BY expires_ms FOR UPDATE SKIP LOCKED
     ), ended AS (
         UPDATE notification.notices n SET status = 'expired', due_ms = NULL, fence = n.fence + 1
-        FROM over WHERE n.place = over.place RETURNING over.status AS was
+        FROM over WHERE n.place = over.place AND EXISTS (SELECT FROM over) RETURNING over.status AS was
     )
     SELECT count(*) FILTER (WHERE was = 'pending'), count(*) FILTER (WHERE was = 'unknown')
     INTO pending, unknown FROM ended;
@@ -144,7 +146,7 @@ BEGIN
                 CASE channel WHEN 'webhook' THEN recipient ELSE channel END
             FROM notification.notices
             WHERE notification.lane(kind, channel, recipient, organizer) > heads.name
-                AND status IN ('pending', 'unknown') AND due_ms IS NOT NULL
+                AND status || '' IN ('pending', 'unknown') AND due_ms IS NOT NULL
             ORDER BY 3, due_ms, place LIMIT 1
         ) following
     )
@@ -232,7 +234,7 @@ BEGIN
             FROM notification.notices n
             WHERE notification.lane(kind, channel, recipient, organizer) = p_lane
                 AND due_ms <= p_now_ms AND (due_ms, place) >= (due_from_ms, place_from)
-                AND status IN ('pending', 'unknown')
+                AND status || '' IN ('pending', 'unknown')
             ORDER BY due_ms, place LIMIT v_unseen FOR UPDATE SKIP LOCKED
         LOOP
             v_unseen := v_unseen - 1;
