@@ -26,7 +26,7 @@ from rich.table import Table
 from benchmarks import machine
 from benchmarks.metrics import Histogram, Page
 from benchmarks.sales import paid
-from veltrix.adapters.postgres.connections import connect, find_primary
+from veltrix.adapters.postgres.connections import find_primary
 from veltrix.app.engines import postgres_settings
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
 from veltrix.lab.browsers.command import execute as browse
@@ -350,7 +350,7 @@ async def connections(bench: Bench) -> None:
     took_ms = []
     for _ in range(CONNECTIONS):
         began_s = time.perf_counter()
-        link = await connect(settings, "bench", primary.address, primary.recency)
+        link = await find_primary(settings, "bench", [primary.address], primary.recency)
         took_ms.append((time.perf_counter() - began_s) * 1e3)
         link.drop()
     remark = f"p50 {median(took_ms):.1f}, max {max(took_ms):.1f} ms; goal: mean at most 5 ms"

@@ -29,10 +29,6 @@ async def deployable(site, tools, monkeypatch):
     build_wheel(ROOT, machines.directory / "dist")
     settings = f'acme_url = "https://{OUTSIDER}:14000/dir"\n{mirror.settings()}'
     (machines.directory / "cluster/deployment.toml").write_text(settings)
-    with (machines.directory / "cluster/settings.toml").open("a") as file:
-        file.write(
-            '[postgres]\nconnect_timeout = "4 s"\n'
-        )  # on shared cores, retried logins starve each other
     _, debian_url, release, *_ = (machines.image / "etc/apt/sources.list").read_text().split()
     machines.files |= {
         "etc/apt/sources.list": f"deb {MIRROR_URL}/debian {release} main\n",

@@ -11,6 +11,7 @@ import secrets
 import socket
 import sys
 from collections.abc import Collection, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -105,20 +106,61 @@ class Link:
             self.server_warning = str(message.message)
 
 
-async def connect(settings: PostgresSettings, session: str, address: Address, min_recency: Recency) -> Link:
-    """Connect within `connect_timeout_s`, and check that the server is a primary of at least `min_recency`.
+class Logins:
+    """The connections that are not known to lead to a primary, at most one for each server.
 
-    `session` is the connection's `application_name`. Raises `NotPrimary`, `TimeoutError`, or errors of
-    asyncpg.
+    A login continues when its caller times out, and the next caller waits for the same login: an overloaded
+    server would never finish logins that are restarted. A connection to a standby is kept too, because it
+    survives a promotion. `session` is the connections' `application_name`.
     """
-    async with asyncio.timeout(settings.connect_timeout_s):
-        link = await open_link(settings, session, address)
+
+    def __init__(self, settings: PostgresSettings, session: str) -> None:
+        self.settings = settings
+        self._session = session
+        self._tasks: dict[Address, asyncio.Task[Link]] = {}
+
+    async def take_primary(self, address: Address, min_recency: Recency) -> Link:
+        """Return the connection to this server, if that is a primary of at least `min_recency`.
+
+        Raises `NotPrimary`, `TimeoutError`, or errors of asyncpg.
+        """
+        if address not in self._tasks:
+            self._tasks[address] = asyncio.create_task(self._log_in(address))
+        login = self._tasks[address]
+        await asyncio.wait([login], timeout=self.settings.connect_timeout_s)
+        if not login.done():
+            raise TimeoutError
+        link = self._tasks.pop(address).result()
+        if link.connection.is_closed():
+            raise ConnectionResetError("the server has closed the connection")
         try:
-            await require_primary(link, min_recency)
+            async with asyncio.timeout(self.settings.connect_timeout_s):
+                await require_primary(link, min_recency)
+        except NotPrimary:
+            self._tasks[address] = login
+            raise
         except BaseException:
             link.drop()
             raise
-    return link
+        return link
+
+    async def aclose(self) -> None:
+        """End all logins and connections that were not taken."""
+        logins, self._tasks = self._tasks.values(), {}
+        await _drop_results(logins)
+
+    async def _log_in(self, address: Address) -> Link:
+        async with asyncio.timeout(self.settings.login_timeout_s):
+            return await open_link(self.settings, self._session, address)
+
+
+async def _drop_results(tasks: Collection[asyncio.Task[Link]]) -> None:
+    """Cancel the tasks, and close the connections of those that have succeeded."""
+    for task in tasks:
+        task.cancel()
+    for result in await asyncio.gather(*tasks, return_exceptions=True):
+        if isinstance(result, Link):
+            result.drop()
 
 
 async def open_link(settings: PostgresSettings, session: str, address: Address) -> Link:
@@ -150,7 +192,7 @@ async def _connection(settings: PostgresSettings, session: str, address: Address
         password=settings.password,
         database=settings.database,
         ssl=settings.ssl_context(),
-        timeout=settings.connect_timeout_s * 2,  # the caller's shorter timeout applies
+        timeout=settings.login_timeout_s * 2,  # the caller's shorter timeout applies
         command_timeout=None,
         server_settings={"application_name": session},
         connection_class=NonCancellingConnection,
@@ -206,18 +248,20 @@ async def find_primary(
     session: str,
     addresses: Sequence[Address],
     min_recency: Recency = ANY_RECENCY,
-    standbys: dict[Address, Link] | None = None,
 ) -> Link:
+    """Search once for the primary, and close all other connections."""
+    async with aclosing(Logins(settings, session)) as logins:
+        return await search_primary(logins, addresses, min_recency)
+
+
+async def search_primary(logins: Logins, addresses: Sequence[Address], min_recency: Recency) -> Link:
     """Ask all hosts at once, and repeat it for `connect_timeout_s`, because one may be promoted meanwhile.
 
     Returns the first connection to a primary. Raises `Unavailable` with the last error of each host.
-    `standbys` keeps the connections to standbys from one search to the next; the caller closes them.
     """
-    deadline_s = monotonic() + settings.connect_timeout_s
+    deadline_s = monotonic() + logins.settings.connect_timeout_s
     probes = {
-        asyncio.create_task(
-            _wait_until_primary(settings, session, address, min_recency, deadline_s, standbys)
-        ): address
+        asyncio.create_task(_wait_until_primary(logins, address, min_recency, deadline_s)): address
         for address in dict.fromkeys(addresses)
     }
     errors: dict[str, BaseException] = {}
@@ -237,11 +281,7 @@ async def find_primary(
                 else:
                     probe.result().drop()
     finally:
-        for probe in probes:
-            probe.cancel()  # does nothing if it is done
-        for ended in await asyncio.gather(*probes, return_exceptions=True):
-            if isinstance(ended, Link):
-                ended.drop()
+        await _drop_results(probes)
     if best is None:
         if refusal := next((error for error in errors.values() if isinstance(error, Mismatch)), None):
             raise refusal
@@ -265,42 +305,16 @@ def _remedy(errors: Collection[BaseException]) -> str:
 
 
 async def _wait_until_primary(
-    settings: PostgresSettings,
-    session: str,
-    address: Address,
-    min_recency: Recency,
-    deadline_s: float,
-    standbys: dict[Address, Link] | None,
+    logins: Logins, address: Address, min_recency: Recency, deadline_s: float
 ) -> Link:
-    """Return a connection once this server is the primary. Raise the last error at the deadline.
-
-    A standby is asked again over the same connection, which survives a promotion. New connections for each
-    try would slow the servers down during an election.
-    """
-    link = standbys.pop(address, None) if standbys else None
-    if link is not None and link.connection.is_closed():
-        link = None
-    try:
-        while True:
-            try:
-                async with asyncio.timeout(settings.connect_timeout_s):
-                    link = link or await open_link(settings, session, address)
-                    await require_primary(link, min_recency)
-            except _TRANSIENT_ERRORS as error:
-                if monotonic() + _RETRY_S > deadline_s:
-                    raise
-                if link is not None and not isinstance(error, NotPrimary):
-                    link.drop()
-                    link = None
-            else:
-                return link
-            await asyncio.sleep(_RETRY_S)
-    except BaseException as failure:
-        if link is not None and standbys is not None and isinstance(failure, NotPrimary):
-            standbys[address] = link
-        elif link is not None:
-            link.drop()
-        raise
+    """Return a connection once this server is the primary. Raise the last error at the deadline."""
+    while True:
+        try:
+            return await logins.take_primary(address, min_recency)
+        except _TRANSIENT_ERRORS:
+            if monotonic() + _RETRY_S > deadline_s:
+                raise
+        await asyncio.sleep(_RETRY_S)
 
 
 class Stopwatch:

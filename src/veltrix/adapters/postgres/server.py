@@ -23,10 +23,10 @@ from veltrix.adapters.postgres.connections import (
     Address,
     Connection,
     Link,
+    Logins,
     NotPrimary,
     Stopwatch,
-    connect,
-    find_primary,
+    search_primary,
 )
 from veltrix.adapters.postgres.errors import is_connection_lost, port_error
 from veltrix.adapters.postgres.meters import NullMeters, PostgresMeters
@@ -65,8 +65,7 @@ class Postgres:
         self._idle: list[Link] = []
         self._links: list[Link] = []
         """All open connections of the pool. A `Link` wraps one connection."""
-        self._standbys: dict[Address, Link] = {}
-        """The connections to standbys, which stay open only until a primary is found."""
+        self._logins = Logins(settings, self.session)
         self._primary: Address | None = None
         self._recency = ANY_RECENCY
         """How recent the newest known primary is. A server with a lower value is a former primary."""
@@ -167,7 +166,7 @@ class Postgres:
         for link in list(self._links):
             self._discard(link)
         self._idle.clear()
-        self._drop_standbys()
+        await self._logins.aclose()
 
     def _submit(self, work: Work[T], *, writing: bool) -> tuple[asyncio.Future[T], asyncio.Task[None]]:
         """Run `work` in a task, and return a future for its result together with the task.
@@ -259,10 +258,6 @@ class Postgres:
             self._discard(link)
         return None
 
-    def _drop_standbys(self) -> None:
-        while self._standbys:
-            self._standbys.popitem()[1].drop()
-
     async def _wait_for_slot(self) -> None:
         self._waiting += 1
         try:
@@ -333,7 +328,7 @@ class Postgres:
         if primary is None:
             return None
         try:
-            return await connect(self.settings, self.session, primary, self._recency)
+            return await self._logins.take_primary(primary, self._recency)
         except Exception as error:
             if isinstance(error, TimeoutError):
                 self._meters.connection_failed(timed_out=True)
@@ -349,16 +344,14 @@ class Postgres:
             pause_s = min(BACKOFF_MAX_S, BACKOFF_MIN_S * 2.0 ** min(self._consecutive_failures, 10))
             await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))  # noqa: S311 - jitter needs no secure randomness
         try:
-            link = await find_primary(
-                self.settings, self.session, self._addresses, self._recency, self._standbys
-            )
+            link = await search_primary(self._logins, self._addresses, self._recency)
         except Unavailable as error:
             self._consecutive_failures += 1
             self._last_search_error = str(error)
             self._meters.connection_failed(TIMEOUT_MESSAGE in self._last_search_error)
             raise
         self._consecutive_failures = 0
-        self._drop_standbys()
+        await self._logins.aclose()
         self._record_primary(link)
         return link
 

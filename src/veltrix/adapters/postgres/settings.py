@@ -42,6 +42,11 @@ class PostgresSettings:
         """How long a call may take before its connection is closed."""
         return self.statement_timeout_s + RESPONSE_MARGIN_S
 
+    @property
+    def login_timeout_s(self) -> float:
+        """How long a login may continue in the background."""
+        return 5 * self.connect_timeout_s
+
     def addresses(self) -> list[tuple[str, int]]:
         """Return the host and port of each server. Raises `Rejected` for an invalid address."""
         return [_parse_address(host) for host in self.hosts]

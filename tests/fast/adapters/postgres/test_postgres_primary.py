@@ -36,7 +36,8 @@ class FakeHosts:
     `promoted_after`.
     """
 
-    def __init__(self, monkeypatch: pytest.MonkeyPatch, promoted_after: int) -> None:
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, promoted_after: int, login_s: float = 0.02) -> None:
+        self.login_s = login_s
         self.connected: list[str] = []
         self.checks = 0
         self.dropped = 0
@@ -52,7 +53,7 @@ class FakeHosts:
         connection = SimpleNamespace(
             is_closed=lambda: False, is_in_transaction=lambda: False, execute=AsyncMock(), terminate=self.drop
         )
-        await asyncio.sleep(0.02)
+        await asyncio.sleep(self.login_s)
         # PostgreSQL increments the timeline with each promotion, so this is the second primary.
         return connections.Link(connection, address, Recency(system=1, timeline=2))
 
@@ -115,6 +116,29 @@ async def test_pool_logs_in_to_a_standby_once_for_a_whole_election(monkeypatch):
             await pool.check()
     await pool.close()
     assert (hosts.connected, hosts.dropped) == (["standby"], 1)
+
+
+async def test_slow_login_is_finished_instead_of_restarted(monkeypatch):
+    hosts = FakeHosts(monkeypatch, promoted_after=0, login_s=2.5)
+    pool = await Postgres.open(PostgresSettings(("standby:1",)))
+    for _ in range(2):
+        with pytest.raises(Unavailable, match="did not answer in time"):
+            await pool.check()
+    await pool.read(lambda _: asyncio.sleep(0))
+    await pool.close()
+    assert (hosts.connected, hosts.dropped) == (["standby"], 1)
+
+
+async def test_hung_login_is_replaced(monkeypatch):
+    hosts = FakeHosts(monkeypatch, promoted_after=0, login_s=3600)
+    pool = await Postgres.open(PostgresSettings(("standby:1",)))
+    with pytest.raises(Unavailable):
+        await pool.check()
+    hosts.login_s = 0
+    await asyncio.sleep(pool.settings.login_timeout_s)
+    await pool.read(lambda _: asyncio.sleep(0))
+    await pool.close()
+    assert hosts.connected == ["standby"] * 2
 
 
 async def test_burst_of_short_queries_reuses_connections_instead_of_filling_the_pool(monkeypatch):

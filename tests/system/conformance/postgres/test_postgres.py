@@ -38,7 +38,7 @@ from tests.support.engines import PostgresServer, directory_for, free_port, runn
 from tests.support.platform import FastPollingLog, Platform, fast_settings, running_platform
 from veltrix.adapters.memory import MemoryCluster, MemoryVault
 from veltrix.adapters.postgres import Postgres, PostgresLedger, queries
-from veltrix.adapters.postgres.connections import ANY_RECENCY, connect, find_primary
+from veltrix.adapters.postgres.connections import find_primary
 from veltrix.adapters.postgres.roles import PROCESSING, REGISTRATION
 from veltrix.adapters.postgres.server import SLOW_CALL_S
 from veltrix.adapters.postgres.tables import PostgresTables
@@ -277,7 +277,7 @@ async def test_primary_without_its_standbys_serves_reads_but_fails_the_barrier(s
 
 async def test_a_cancelled_statement_sends_no_cancel_request(server: PostgresServer):
     """The connection is dropped instead, and the statement keeps running on the server."""
-    link = await connect(settings_of(server, PROCESSING), "quiet", ("127.0.0.1", server.port), ANY_RECENCY)
+    link = await find_primary(settings_of(server, PROCESSING), "quiet", [("127.0.0.1", server.port)])
     pid = link.connection.get_server_pid()
     sleeping = asyncio.create_task(link.connection.execute("SELECT pg_sleep(60)"))
     async with superuser(server) as admin:
