@@ -75,7 +75,11 @@ class Sale:
         return (registration["status"], registration["payment"]["paid_minor"]) == ("confirmed", PRICE_MINOR)
 
     async def assert_works(self):
-        """No order is lost and no erasure undone. A sale with its mail, an erasure and the audit succeed."""
+        await self.assert_sells()
+        assert "VERDICT PASS" in await self.site.shell("on_one veltrix audit")
+
+    async def assert_sells(self):
+        """No order is lost and no erasure undone. A sale with its mail and an erasure succeed."""
         assert [order for order in self.orders if not await self.is_complete(order)] == []
         assert [order for order in self.erased if order.email in (await self.read(order)).text] == []
         await self.buy()
@@ -84,7 +88,6 @@ class Sale:
             assert (await self.shop.send_until_decided("GET", page, public=True)).status_code == 200
         await self.until(lambda: newest.email in self.site.mailbox.recipients, "no ticket was mailed")
         await self.erase(self.orders.pop(0))
-        assert "VERDICT PASS" in await self.site.shell("on_one veltrix audit")
 
     async def erase(self, order):
         async def is_unreadable():

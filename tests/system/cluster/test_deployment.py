@@ -293,20 +293,28 @@ async def upgrade_to_debian_13(sale, record):
     query = "runuser -u postgres -- psql -At -c 'SHOW server_version_num' -c 'SHOW max_wal_size'"
     versions = await site.shell(f'on_all "cat /etc/debian_version; etcd --version | sed -n 1p; {query}"')
     assert re.fullmatch(r"(13\S+\netcd Version: 3\.5\S+\n17\d+\n2GB\n){3}", versions)
+    assert "python3.11" not in await site.shell("on_all ls -l /opt /opt/veltrix-programs")
     await sale.assert_works()
 
 
 async def restore(sale, backup, orders):
-    """The restored archive ends with the upgrade, so `orders` are those from before."""
+    """The restored archive ends with the upgrade, so later orders return without their personal data."""
     (commands,) = blocks("Restore PostgreSQL")
-    await sale.site.shell(
+    output = await sale.site.shell(
         commands.replace(
             "veltrix-host restore-postgres", f"PGBACKREST_SET={backup} veltrix-host restore-postgres"
         )
     )
     await sale.site.follow("Start the services")
     sale.orders = [order for order in orders if order not in sale.erased]
-    await sale.assert_works()
+    await sale.assert_sells()
+    await assert_restore_named_all_unreadable_orders(sale.site, output)
+
+
+async def assert_restore_named_all_unreadable_orders(site, output):
+    unreadable = set(re.findall(r"reg_\w+", await refusal_of(site, "on_one veltrix vault check")))
+    assert unreadable and unreadable <= set(re.findall(r"reg_\w+", output))
+    assert "VERDICT FAIL: stored data cannot be decrypted;" in await refusal_of(site, "on_one veltrix audit")
 
 
 async def test_cluster_of_1_0_0_is_adopted_and_upgraded_and_restores_its_old_backup(

@@ -73,4 +73,7 @@
     - name: Start the services, and make a backup
       ansible.builtin.command: veltrix-host step serve
 
+    - name: Delete the downloads, and the programs for Debian 12
+      ansible.builtin.command: veltrix-host step delete_debian_12_programs
+
     - ansible.builtin.import_tasks: tasks/finish.yml

@@ -28,5 +28,7 @@
 
 - name: Warn if Grafana's repository has failed
   ansible.builtin.debug:
-    msg: "WARNING: {{ grafana.stderr_lines | last | default('the installation failed') }}"
+    msg: >-
+      WARNING: Grafana could not be installed or updated from {{ grafana_url }}:
+      {{ grafana.stderr_lines | last | default('no details') }}. Check grafana_url, and deploy again.
   when: grafana.rc != 0
