@@ -2,11 +2,14 @@
 
 import asyncio
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from email import message_from_bytes, policy
 
+from tests.support.clock import wall_clock
 from tests.support.invitations import InvitingOrganizer
 from tests.support.platform import FAST_SETTINGS, new_idempotency_key, order_body, running_platform
 from tests.support.slots import EVENING, programme_item
+from veltrix.domain.commands import ChangeEvent
 
 PRICED_EVENT = EVENING | {
     "categories": [{"key": "std", "price": {"amount_minor": 2000}}],
@@ -88,3 +91,36 @@ async def event_with_mail(settings=FAST_SETTINGS, **event):
             yield organizer
         finally:
             await organizer.notification.stop()
+
+
+async def move_clock_to_utc(moment):
+    wall_clock.move_to(moment, "UTC")
+    await settle()
+
+
+async def mails_after(harness, change):
+    """Await the change and return the text of its mails by recipient. Assert that nobody gets two."""
+    await settle()
+    earlier = len(harness.mailbox.sent)
+    assert earlier, "the orders were confirmed by mail"
+    await change
+    await settle()
+    mails = list(harness.mailbox.sent.values())[earlier:]
+    texts = {mail.recipient.partition("@")[0]: mail_text(mail) for mail in mails}
+    assert len(texts) == len(mails)
+    return texts
+
+
+async def schedule_message(event, subject, **send):
+    texts = {"en": {"subject": subject, "text": subject}}
+    return (await event.call("POST", "/messages", texts=texts, send=send))["message"]
+
+
+async def store_inactive_codes(platform, event, **changes):
+    """Add single-use codes as releases up to 1.0.0 stored them."""
+    await EventClient(platform, event).call("PATCH", **changes)
+    base = platform.service.foundation
+    cached = await base.event_cache.latest(event)
+    command = ChangeEvent(replace(cached.event.spec, codes_by_category=False), cached.event.version)
+    assert await base.system_commands.submit_one(cached, command)
+    await settle()

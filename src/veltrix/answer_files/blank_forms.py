@@ -97,7 +97,7 @@ class BlankForms:
             spec = view.event.spec
             # The union of two counters keeps the larger value, here the later end.
             needed_until_ms |= Counter(
-                {question.blank_form: spec.ends_ms() for question in spec.form.questions}
+                {question.blank_form: spec.effective_end_ms() for question in spec.form.questions}
             )
         # `form_ids` lists the newest first, so reversing it selects the earliest upload in a tie.
         oldest = min(reversed(form_ids), key=lambda form: needed_until_ms[_path(organizer, form)])

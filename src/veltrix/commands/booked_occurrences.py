@@ -423,7 +423,7 @@ async def holds_pass(queries: Queries, vault: Vault, visit: Registration) -> boo
 def may_cancel_occurrence(occurrence: BookedOccurrence, now_ms: int) -> bool:
     """Whether the holder can cancel this occurrence now."""
     registration, event = occurrence.registration, occurrence.event
-    too_late = event.status in (EventStatus.CANCELLED, EventStatus.ENDED) or event.spec.starts_ms() <= now_ms
+    too_late = event.status in (EventStatus.CANCELLED, EventStatus.ENDED) or event.spec.has_begun(now_ms)
     if (
         too_late
         or registration.status not in ACTIVE

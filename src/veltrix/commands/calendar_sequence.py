@@ -1,4 +1,4 @@
-"""Computes the iCalendar UID and SEQUENCE for calendar entries that are created on request.
+"""Builds the calendar entries that are created on request, with their iCalendar UID and SEQUENCE.
 
 Calendar apps replace an entry by another with the same UID and a higher SEQUENCE. Mails derive the SEQUENCE
 from the number of the fact (the recorded change) that triggered them. Entries without such a fact use the
@@ -7,8 +7,16 @@ latest fact number instead. `notification/mail/calendar.py` explains the numberi
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from veltrix.commands.event_cache import CachedEvent
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.orders.registration import ACTIVE, Registration
+from veltrix.domain.slots.schedule import party_schedule
 from veltrix.encoding.encryption import Person
+from veltrix.formatting.ical import calendar_periods
+from veltrix.formatting.venues import join_url_for
+from veltrix.ports.notification.previews import CalendarEntry
 from veltrix.ports.queries import Queries
 
 
@@ -19,6 +27,20 @@ async def latest_sequence(queries: Queries, cached_event: CachedEvent) -> int:
     # Restoring a backup sets the fact numbers back, but also skips a range of ticket numbers. Adding the size
     # of that range (`seats_skipped`) keeps SEQUENCE rising.
     return 0 if head is None or view is None else head.next_seq - 1 + view.counters.seats_skipped
+
+
+def calendar_entries(
+    event: Event, registration: Registration, ticket_number: int | None, person: Person | None, sequence: int
+) -> list[CalendarEntry]:
+    """Return an entry for each day and slot of one ticket, or else of the whole order."""
+    uid, sequence = entry_identity(registration.id, ticket_number, person, sequence)
+    schedule = party_schedule(event.spec, registration, [ticket_number] if ticket_number else ())
+    is_void = event.status is EventStatus.CANCELLED or registration.status not in ACTIVE
+    join_url = join_url_for(event, registration)
+    return [
+        CalendarEntry(replace(event, spec=spec), period_uid, sequence, is_void or is_cancelled, join_url)
+        for period_uid, spec, is_cancelled in calendar_periods(event.spec, uid, schedule)
+    ]
 
 
 def entry_identity(

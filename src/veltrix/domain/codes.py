@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
-from veltrix.domain.events.event import AccessCode, EventSpec
+from veltrix.domain.events.event import AccessCode, EventSpec, TicketType
 from veltrix.domain.orders.registration import Registration
 
 REBOOKED_PREFIX: Final = "~"
@@ -87,3 +87,18 @@ def is_invitation_used(uses: Mapping[str, int], number: int) -> bool:
 
 def count_invitation(uses: dict[str, int], number: int, change: int) -> None:
     count_use(uses, f"{_INVITATION_BATCH}/{number}", change)
+
+
+def has_inactive_batches(spec: EventSpec) -> bool:
+    """Whether the event has single-use codes, but the first release's code rules, which ignore them."""
+    return bool(spec.code_batches) and not spec.codes_by_category
+
+
+def locked_by_activation(spec: EventSpec) -> list[TicketType]:
+    """Return the public ticket types that need a code once the event's batches are active."""
+    locked = locked_ticket_types(replace(spec, codes_by_category=True))
+    return [
+        ticket_type
+        for ticket_type in spec.categories
+        if not ticket_type.hidden and locked & {"", ticket_type.key}
+    ]

@@ -512,6 +512,12 @@ ANSWERS_KEPT_DAYS_MAX: Final = 3_650
 RETURNING_UNTIL_MAX_H: Final = 8_760
 REFUND_STEPS_MAX: Final = 5
 RESCHEDULE_AFTER_END_MS: Final = 14 * 86_400_000
+RESCHEDULE_UNATTENDED_MS: Final = 90 * 86_400_000  # the same if nobody was checked in
+POSTPONED_RETENTION_MS: Final = 3 * 365 * 86_400_000  # how long helpers' links and wallet passes await a date
+POSTPONED_HOLD_MS: Final = 30 * 86_400_000  # replaces the start as a payment deadline
+OUTDATED_TRANSLATIONS_SHOWN: Final = 50  # for each event and language
+ORDER_PAGE_DATES_SEARCHED: Final = 60  # for room; the dialog for another date searches all
+CODE_REPAIR_SHOWN_MS: Final = 14 * 86_400_000  # how long a task reports repaired codes
 """How long after its planned end an event can be rescheduled or cancelled."""
 FULL_REFUND_DAYS: Final = 14  # after an event was moved
 KEYS_DESTROYED_POLL_S: Final = 0.1

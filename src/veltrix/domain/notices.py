@@ -202,7 +202,9 @@ _COMBINABLE: Final = frozenset(
 )
 
 # Changes of these fields matter to attendees.
-ANNOUNCED_CHANGES: Final = frozenset({"starts_local", "ends_local", "time_zone", "venue", "join_url", "days"})
+ANNOUNCED_CHANGES: Final = frozenset(
+    {"starts_local", "ends_local", "time_zone", "venue", "join_url", "days", "postponed_ms"}
+)
 _DAY_NOTICES: Final = {
     FactKind.EVENT_REMINDED: NoticeKind.REMINDER,
     FactKind.EVENT_DAY_MOVED: NoticeKind.DAY_MOVED,
@@ -529,7 +531,9 @@ def payment_reminder_ms(registration: Registration, spec: EventSpec) -> int | No
     if awaits_transfer(registration):
         days = spec.payment.transfer.remind_days if spec.payment and spec.payment.transfer else 0
     assert registration.hold_deadline_ms is not None, "an order that awaits payment has a deadline"
-    return min(registration.hold_deadline_ms, spec.ends_ms()) - days * limits.DAY_MS if days else None
+    return (
+        min(registration.hold_deadline_ms, spec.effective_end_ms()) - days * limits.DAY_MS if days else None
+    )
 
 
 def has_days_to_pay(registration: Registration) -> bool:

@@ -29,6 +29,7 @@ class Refusal(StrEnum):
     VERSION_CONFLICT = "version_conflict"
     EVENT_CANCELLED = "event_cancelled"
     EVENT_ENDED = "event_ended"
+    EVENT_POSTPONED = "event_postponed"
     INVALID_CHANGE = "invalid_change"
     NOT_OPEN = "not_open"
     NOT_ENDED_YET = "not_ended_yet"

@@ -177,7 +177,7 @@ def apply_withdrawal(spec: EventSpec, after: Registration, now_ms: int, admitted
 
 def is_late_cancellation(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
     """Whether cancelling now forfeits the visit, as it would forfeit a refund."""
-    return now_ms >= spec.starts_ms() or cancellation_refund_percent(spec, registration, now_ms) == 0
+    return spec.has_begun(now_ms) or cancellation_refund_percent(spec, registration, now_ms) == 0
 
 
 def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:

@@ -111,7 +111,7 @@ def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_d
     """
     ticket_type_key, slot_key = split_ticket_kind_key(kind)
     slot = find_slot(spec, slot_key)
-    if slot and (slot.is_closed or not all_day):
+    if slot and (slot.is_closed or not (all_day or spec.postponed_ms)):
         return slot_offered_until_ms(slot, channel)
     slot_day = spec.day(slot.row.day) if slot else None
     days = [slot_day] if slot_day else ticket_type_days(spec, spec.ticket_type(ticket_type_key))
@@ -120,7 +120,7 @@ def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_d
     ends_ms = [day.ends_ms(spec.time_zone) for day in days if not day.cancelled]
     if not ends_ms:
         return CANCELLED_MS
-    if Policy.PAST_PERIOD in OVERRIDES[channel] or max(ends_ms) >= spec.ends_ms():
+    if Policy.PAST_PERIOD in OVERRIDES[channel] or spec.postponed_ms or max(ends_ms) >= spec.ends_ms():
         return UNLIMITED_MS
     return max(ends_ms)
 

@@ -11,14 +11,14 @@ Everything moves by wall-clock time, so 10:00 stays 10:00 across a change of day
 from __future__ import annotations
 
 from copy import copy
-from dataclasses import replace
+from dataclasses import astuple, replace
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus, TicketType, Window
+from veltrix.domain.events.event import AccessCode, Day, Event, EventSpec, EventStatus, TicketType, Window
 from veltrix.domain.events.local_times import existing_time, existing_times
 from veltrix.domain.events.programme import ProgrammeItem
 from veltrix.domain.money.transfer_calendar import transfer_due_ms
@@ -28,11 +28,10 @@ from veltrix.domain.slots.spanning import extended_to_last_slot, outer_slots
 from veltrix.domain.slots.timetable import is_night, item_date, item_period, item_start
 
 
-def has_just_ended(event: Event, now_ms: int) -> bool:
+def has_just_ended(event: Event, now_ms: int, *, is_unattended: bool) -> bool:
     """Whether an event has ended, but can still be rescheduled or cancelled."""
-    return (
-        event.status is EventStatus.ENDED and now_ms < event.spec.ends_ms() + limits.RESCHEDULE_AFTER_END_MS
-    )
+    period_ms = limits.RESCHEDULE_UNATTENDED_MS if is_unattended else limits.RESCHEDULE_AFTER_END_MS
+    return event.status is EventStatus.ENDED and now_ms < event.spec.ends_ms() + period_ms
 
 
 def time_between(old_local: str, new_local: str) -> timedelta:
@@ -46,20 +45,42 @@ def shifted_times(period: Day | EventSpec, shift: timedelta, zone: str) -> tuple
     return existing_times(starts, ends, zone)
 
 
-def rescheduled(spec: EventSpec, starts_local: str, ends_local: str, now_ms: int) -> EventSpec:
+def shifted_ms(at_ms: int, shift: timedelta, zone: str) -> int:
+    if not shift:
+        return at_ms  # adding nothing would lose the second occurrence of a repeated hour
+    return round((datetime.fromtimestamp(at_ms / 1000, ZoneInfo(zone)) + shift).timestamp() * 1000)
+
+
+def shift_to(spec: EventSpec, starts_local: str, ends_local: str) -> timedelta:
+    """Return how far an event's contents move: like the start, unless the new period contains the old one."""
+    is_extension = starts_local <= spec.starts_local and spec.ends_local <= ends_local
+    return timedelta() if is_extension else time_between(spec.starts_local, starts_local)
+
+
+def total_shift_minutes(event: Event, spec: EventSpec) -> int:
+    """Return `Moves.shift_minutes` after a rescheduling to `spec`."""
+    shift = shift_to(event.spec, spec.starts_local, spec.ends_local)
+    return event.moves.shift_minutes + shift // timedelta(minutes=1)
+
+
+def rescheduled(
+    spec: EventSpec, starts_local: str, ends_local: str, now_ms: int | None, *, opens_earlier: bool = False
+) -> EventSpec:
     """Return the event's settings at a new time, with days, programme and deadlines shifted like the start.
 
-    Nothing is shifted if the new period contains the old period. Raises `ValueError` or `OverflowError` if a
-    resulting time cannot be expressed.
+    `now_ms` is None for a copy, of which nothing has happened or was announced. Raises `ValueError` or
+    `OverflowError` if a resulting time cannot be expressed.
     """
-    is_extension = starts_local <= spec.starts_local and spec.ends_local <= ends_local
-    shift = timedelta() if is_extension else time_between(spec.starts_local, starts_local)
-    after = replace(spec, starts_local=starts_local, ends_local=ends_local).with_days(
+    shift = shift_to(spec, starts_local, ends_local)
+    after = replace(spec, starts_local=starts_local, ends_local=ends_local, postponed_ms=None).with_days(
         Day(day.key, *shifted_times(day, shift, spec.time_zone), day.cancelled, refund=day.refund)
         for day in spec.days
     )
     programme = tuple(_shifted_item(spec, after, item, shift) for item in spec.programme)
-    return extended_to_last_slot(_with_shifted_windows(replace(after, programme=programme), shift, now_ms))
+    after = replace(after, programme=programme)
+    if shift:
+        after = _WindowShift(spec, after, shift, now_ms, opens_earlier).apply()
+    return extended_to_last_slot(after)
 
 
 def _shifted_item(
@@ -91,57 +112,93 @@ def _shifted_item(
     return replace(shifted, next_date=None if day_offset == default_day_offset else bool(day_offset))
 
 
-def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> EventSpec:
-    """Shift the sale and check-in windows.
+class _WindowShift:
+    """Shifts the periods of sales, codes and check-in, and the draw. `spec` already has its new times.
 
-    A sale that has opened stays open. Ticket types taken off sale and expired price steps are not shifted.
+    A sale that has opened stays open, and no sale opens earlier than announced without `opens_earlier`.
     """
 
-    def shifted_ms(at_ms: int) -> int:
-        return round(
-            (datetime.fromtimestamp(at_ms / 1000, ZoneInfo(spec.time_zone)) + shift).timestamp() * 1000
+    def __init__(
+        self, before: EventSpec, spec: EventSpec, shift: timedelta, now_ms: int | None, opens_earlier: bool
+    ) -> None:
+        self._spec = spec
+        self._shift = shift
+        self._now_ms = now_ms
+        self._passed_ms = now_ms and before.schedule_time_ms(now_ms)
+        """The old times up to this one have taken effect. Nothing does while an event is postponed."""
+        self._kept_ms: set[int | None] = set()
+        """The announced openings. A period that closes at one of them keeps that end, to leave no gap."""
+        if now_ms is not None and shift < timedelta() and not opens_earlier:
+            self._kept_ms = {
+                window.opens_ms for _, window in sale_windows(spec) if (window.opens_ms or 0) > now_ms
+            }
+
+    def apply(self) -> EventSpec:
+        spec, draw = self._spec, self._spec.draw
+        if draw and (
+            self._now_ms is None or draw.closes_ms >= spec.starts_ms()
+        ):  # entrants were told the time
+            draw = replace(draw, closes_ms=self._shifted_ms(draw.closes_ms))
+        return replace(
+            spec,
+            draw=draw,
+            windows=tuple(map(self._sale_window, spec.windows)),
+            categories=tuple(map(self._ticket_type, spec.categories)),
+            access_codes=tuple(map(self._code, spec.access_codes)),
+            code_batches=tuple(
+                replace(batch, effect=self._code(batch.effect)) for batch in spec.code_batches
+            ),
+            check_in_lists=tuple(
+                replace(check_in_list, window=check_in_list.window and self._window(check_in_list.window))
+                for check_in_list in spec.check_in_lists
+            ),
         )
 
-    def deadline_ms(at_ms: int) -> int:
-        """Shift a deadline. If it would then be over, keep it, but no later than the event's new start."""
-        return shifted_ms(at_ms) if shifted_ms(at_ms) > now_ms else min(at_ms, spec.starts_ms())
+    def _shifted_ms(self, at_ms: int) -> int:
+        return shifted_ms(at_ms, self._shift, self._spec.time_zone)
 
-    def shift_sale_window(window: Window) -> Window:
-        opens_ms, closes_ms = window.opens_ms, window.closes_ms
-        return Window(
-            shifted_ms(opens_ms) if opens_ms and opens_ms > now_ms else opens_ms,
-            closes_ms and deadline_ms(closes_ms),
-        )
+    def _is_past(self, at_ms: int | None) -> bool:
+        return at_ms is not None and self._passed_ms is not None and at_ms <= self._passed_ms
 
-    def shift_check_in_window(window: Window) -> Window:
-        return Window(*(at_ms and shifted_ms(at_ms) for at_ms in (window.opens_ms, window.closes_ms)))
+    def _window(self, window: Window) -> Window:
+        return Window(*(at_ms and self._shifted_ms(at_ms) for at_ms in (window.opens_ms, window.closes_ms)))
 
-    def shift_ticket_type(ticket_type: TicketType) -> TicketType:
-        if ticket_type.window is None or ticket_type.withdrawn:
+    def _sale_window(self, window: Window) -> Window:
+        """A deadline that would be over before anybody can buy stays, but no later than the new start."""
+        opens_ms, closes_ms = astuple(self._window(window))
+        if self._is_past(window.opens_ms) or window.opens_ms in self._kept_ms:
+            opens_ms = window.opens_ms
+        if window.closes_ms is None or window.closes_ms in self._kept_ms:
+            return Window(opens_ms, window.closes_ms)
+        if closes_ms <= (self._now_ms or 0) or (self._kept_ms and closes_ms <= self._first_sale_ms(window)):
+            closes_ms = min(window.closes_ms, self._spec.starts_ms())
+        return window if self._kept_ms and closes_ms <= (opens_ms or 0) else Window(opens_ms, closes_ms)
+
+    def _first_sale_ms(self, window: Window) -> int:
+        return max(window.opens_ms or 0, min((sale.opens_ms or 0 for sale in self._spec.windows), default=0))
+
+    def _ticket_type(self, ticket_type: TicketType) -> TicketType:
+        """Ticket types taken off sale and expired price steps are not shifted."""
+        window = ticket_type.window
+        is_price_step = any(later.after == ticket_type.key for later in self._spec.categories)
+        if window is None or ticket_type.withdrawn or (is_price_step and self._is_past(window.closes_ms)):
             return ticket_type
-        has_closed = (ticket_type.window.closes_ms or limits.CLOCK_MAX_MS) <= now_ms
-        # A ticket type that another type follows (`after`) is a price step, such as an early-bird price.
-        if has_closed and any(later.after == ticket_type.key for later in spec.categories):
-            return ticket_type
-        return replace(ticket_type, window=shift_sale_window(ticket_type.window))
+        return replace(ticket_type, window=self._sale_window(window))
 
-    if not shift:
-        return spec
-    draw = spec.draw
-    if draw and draw.closes_ms >= spec.starts_ms():  # otherwise it keeps the time that entrants were told
-        draw = replace(draw, closes_ms=shifted_ms(draw.closes_ms))
-    return replace(
-        spec,
-        draw=draw,
-        windows=tuple(map(shift_sale_window, spec.windows)),
-        categories=tuple(map(shift_ticket_type, spec.categories)),
-        check_in_lists=tuple(
-            replace(
-                check_in_list, window=check_in_list.window and shift_check_in_window(check_in_list.window)
-            )
-            for check_in_list in spec.check_in_lists
-        ),
-    )
+    def _code(self, code: AccessCode) -> AccessCode:
+        if code.valid is None or self._is_past(code.valid.closes_ms):
+            return code
+        return replace(code, valid=self._sale_window(code.valid))
+
+
+def sale_windows(spec: EventSpec) -> list[tuple[TicketType | AccessCode | None, Window]]:
+    """Return each sale period with its ticket type or code, or with None if it applies to the whole event."""
+    codes = (*spec.access_codes, *(batch.effect for batch in spec.code_batches))
+    return [
+        *((None, window) for window in spec.windows),
+        *((ticket_type, ticket_type.window) for ticket_type in spec.categories if ticket_type.window),
+        *((code, code.valid) for code in codes if code.valid),
+    ]
 
 
 def with_slots_shifted(before: EventSpec, spec: EventSpec) -> EventSpec:
@@ -200,7 +257,7 @@ def rescheduled_order(event: Event, order: Registration) -> Registration:
             order.hold_deadline_ms or 0, order.decided_ms + terms.days * limits.PAYMENT_DAY_S * 1000
         )
         after.hold_deadline_ms = min(
-            transfer_due_ms(spec, rescheduling.rescheduled_ms, regular_deadline_ms), spec.ends_ms()
+            transfer_due_ms(spec, rescheduling.rescheduled_ms, regular_deadline_ms), spec.effective_end_ms()
         )
     return after
 

@@ -121,7 +121,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     ChangeEvent: {"note": 12, "silent": 12, "rescheduling": 13},
     Draw: {"proves_winners": 12, "publishes_removals": 13},
     EventSpec: {name: setting.since for name, setting in SETTINGS.items() if setting.since > BASE_RULES}
-    | {"quantity_discounts": 12, "hall": 12},
+    | {"quantity_discounts": 12, "hall": 12, "postponed_ms": 14},
     Question: dict.fromkeys(
         ("help", "only_if", "minimum", "maximum", "min_age", "max_age", "allow_later"), 12
     )
@@ -164,6 +164,9 @@ class Fix(Enum):
     ANY_PRICE_STEP = 13, "passes and changes of date at any price step"
     REFUND_RELEASES_BUYER = 13, "no new charge for a refunded buyer when the new holder changes the date"
     CHECKOUT_PAYS_TICKETS_FIRST = 14, "online payments that cover transferred tickets before later add-ons"
+    POSTPONEMENT = 14, "postponing without a date, and moving an unattended event for 90 days"
+    MESSAGES_FOLLOW_EVENT = 14, "scheduled messages that move with their event"
+    OCCURRENCE_SPANS_SLOTS = 14, "dates of a series that start with their first slot"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

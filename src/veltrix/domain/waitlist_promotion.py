@@ -143,7 +143,7 @@ def _is_short(need: PoolDemand, pools: set[str], free: Mapping[str, int]) -> boo
 
 def hold_end_ms(event: EventState, until_ms: int) -> int:
     """Return `until_ms`, capped at the end of the event."""
-    return min(until_ms, event.event.spec.ends_ms())
+    return min(until_ms, event.event.spec.effective_end_ms())
 
 
 def new_deadline_ms(event: EventState, registration: Registration, now_ms: int, until_ms: int) -> int:
@@ -336,7 +336,7 @@ def _has_begun(event: EventState, need: PoolDemand, now_ms: int) -> bool:
 def _may_promote(event: EventState, now_ms: int) -> bool:
     status = event.event.status
     waitlist = event.event.spec.waitlist
-    if now_ms >= event.event.spec.ends_ms():
+    if event.event.spec.has_ended(now_ms):
         return False  # holds expire when the event ends, but the freed seats are useless
     if status is EventStatus.OPEN:
         return True
@@ -378,7 +378,7 @@ def _pay_until_ms(event: EventState, now_ms: int, days: int) -> int:
     """Return the payment deadline, which is no later than the start of an upcoming event."""
     until_ms = now_ms + days * limits.PAYMENT_DAY_S * 1000
     starts_ms = event.event.spec.starts_ms()
-    return min(until_ms, starts_ms) if now_ms < starts_ms else until_ms
+    return min(until_ms, starts_ms) if now_ms < starts_ms and not event.event.spec.postponed_ms else until_ms
 
 
 def _with_promoted_addon(

@@ -51,7 +51,7 @@ _SECRET_BYTES: Final = 24
 # How long a link stays valid after its event ends, by default.
 _VALID_AFTER_EVENT_MS: Final = 6 * 3_600_000
 # How long a conflict is stored, and how long the record of a device or link may outlast its expiry.
-_RETENTION_MS: Final = 30 * limits.DAY_MS
+_RETENTION_MS: Final = limits.RESCHEDULE_UNATTENDED_MS
 # The minimum interval between updates of a device's last-seen time.
 _LAST_SEEN_INTERVAL_MS: Final = 60_000
 

@@ -50,7 +50,7 @@ def missing_answers(
     """The required questions that lack an answer, each with its ticket's number or None. Nothing is missing
     after the event, when answers may have been deleted."""
     form = event.spec.form
-    if not form.questions or registration.status not in ACTIVE or event.spec.ends_ms() <= now_ms:
+    if not form.questions or registration.status not in ACTIVE or event.spec.has_ended(now_ms):
         return
     for number, _, answers in answer_sets(registration, data):
         for question in _asked_questions(form, registration, number, answers):

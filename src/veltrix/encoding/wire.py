@@ -517,9 +517,9 @@ def encode_stored_spec(event: Event) -> bytes:
     columns, because processes of earlier releases write the same PostgreSQL row type.
     """
     encoded = encode_spec(event.spec)
-    state: dict[str, object] = {"changes": event.changes} if event.changes else {}
+    state: dict[str, object] = {"changes": without_added_defaults(event.changes)} if event.changes else {}
     if event.moves != Moves():
-        state["moves"] = event.moves
+        state["moves"] = without_added_defaults(event.moves)
     if event.spec.draw is not None:
         state |= {"draw_progress": event.draw, "draw_pending": event.has_pending_draw}
     return encoded[:-1] + b"," + _encoder.encode(state)[1:] if state else encoded

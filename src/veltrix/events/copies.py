@@ -1,32 +1,31 @@
-"""Builds the API requests that copy an event to another day.
-
-The functions work on the API's JSON. Sales windows, code validity and scheduled messages shift with the event
-and keep their local time of day, also across a daylight saving change.
-"""
+"""Builds the API requests that copy an event to another time."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from datetime import datetime, timedelta
+from collections.abc import Mapping
+from copy import deepcopy
+from dataclasses import replace
 from types import MappingProxyType
 from typing import Any, Final
-from zoneinfo import ZoneInfo
 
-from veltrix.domain.events.event import SETTINGS
-from veltrix.domain.events.local_times import existing_times
+import msgspec
+
+from veltrix.domain.events.event import SETTINGS, Event, EventSpec
 from veltrix.domain.limits import BASE_RULES
+from veltrix.domain.rescheduling import rescheduled, shifted_times, time_between
+from veltrix.encoding.encryption import KeyedHashes
 from veltrix.schemas.access_codes import CodeBatchIn
 from veltrix.schemas.draws import editable_draw
-from veltrix.schemas.events import EventIn
+from veltrix.schemas.event_parsing import parse_event_spec
+from veltrix.schemas.events import EventIn, event_out
 
-_INSTANT_FIELDS: Final = ("opens_at", "closes_at")
+_TRANSIENT_HASHES: Final = KeyedHashes(bytes(32))
+"""Carries the texts of codes from a request through `EventSpec` and back. Its hashes are never stored."""
 _OMITTED_IF_UNSET: Final = ("draw", "join_url", "needs_approval", "quantity_discounts", "unpaid_limit")
 """Fields that are omitted unless used, because a series stores the body and earlier releases reject
 unknown fields.
 """
-_ACCESS_CODE_FIELDS: Final = ("label", "uses", "categories", "discount", "locks", *_INSTANT_FIELDS)
-_MESSAGE_FIELDS: Final = ("texts", "to", "guests", "send", "pinned")
-_SCHEDULED_SEND_TIMES: Final = ("before_start", "after_end", "at")
+_ACCESS_CODE_FIELDS: Final = ("label", "uses", "categories", "discount", "locks", "opens_at", "closes_at")
 
 
 def copy_request_body(
@@ -73,61 +72,51 @@ def copy_request_body(
     return body | reset_fields | {"code_batches": batches, "access_codes": access_codes}
 
 
-def shift_instants(body: Any, shift: Callable[[str], str]) -> Any:
-    """A part of a request body with every `opens_at` and `closes_at` shifted, recursively."""
-    if isinstance(body, list):
-        return [shift_instants(item, shift) for item in body]
-    if not isinstance(body, dict):
-        return body
-    return {
-        name: shift(value) if name in _INSTANT_FIELDS and value else shift_instants(value, shift)
-        for name, value in body.items()
-    }
+def spec_of_body(body: Mapping[str, Any], hashes: KeyedHashes = _TRANSIENT_HASHES) -> EventSpec:
+    """Parse a request body that was made from a valid event."""
+    return parse_event_spec(msgspec.convert(body, EventIn, strict=False), hashes)[0]
 
 
-def instant_shifter(zone: str, delta: timedelta) -> Callable[[str], str]:
-    """A function that shifts an RFC 3339 instant by wall-clock time in a time zone: 10:00 stays 10:00 across
-    a daylight saving change."""
-    time_zone = ZoneInfo(zone)
-
-    def move(instant: str) -> str:
-        local = datetime.fromisoformat(instant).astimezone(time_zone).replace(tzinfo=None) + delta
-        return local.replace(tzinfo=time_zone).isoformat()
-
-    return move
+def body_of_spec(spec: EventSpec, hashes: KeyedHashes = _TRANSIENT_HASHES) -> dict[str, Any]:
+    event = Event(id="", organizer="", spec=spec, hash_key="", created_ms=0, changed_ms=0)
+    return copy_request_body(msgspec.to_builtins(event_out(event, "", full=True, hashes=hashes)))
 
 
-def shift_event(body: Mapping[str, Any], delta: timedelta) -> dict[str, Any]:
-    """The request body with all its times shifted."""
-    zone = body["time_zone"]
-
-    def shifted_times(period: Mapping[str, Any]) -> dict[str, str]:
-        names = ("starts_at", "ends_at")
-        starts, ends = (datetime.fromisoformat(period[name]) + delta for name in names)
-        return dict(zip(names, existing_times(starts, ends, zone), strict=True))
-
-    shifted: dict[str, Any] = shift_instants(dict(body), instant_shifter(zone, delta))
-    if not body.get("days"):
-        return shifted | shifted_times(body)
-    days = [day | shifted_times(day) for day in body["days"]]
-    return shifted | {"days": days, "starts_at": days[0]["starts_at"], "ends_at": days[-1]["ends_at"]}
+def moved_copy(spec: EventSpec, starts_at: str, ends_at: str) -> EventSpec:
+    """Return a copy's settings. A programme that would begin before the first day keeps its times."""
+    try:
+        return rescheduled(spec, starts_at, ends_at, now_ms=None)
+    except ValueError:
+        moved = rescheduled(replace(spec, programme=()), starts_at, ends_at, now_ms=None)
+        return replace(moved, programme=spec.programme)
 
 
-def copy_scheduled_messages(
-    messages: Iterable[Mapping[str, Any]], shift: Callable[[str], str]
-) -> list[dict[str, Any]]:
-    """The request bodies that copy an event's scheduled messages, including those already sent but not
-    stopped ones."""
-    bodies = []
-    for message in messages:
-        if (
-            not message["send"]
-            or message["send"]["when"] not in _SCHEDULED_SEND_TIMES
-            or message["status"] == "stopped"
+def moved_body(body: Mapping[str, Any], starts_at: str, ends_at: str | None = None) -> dict[str, Any]:
+    """Return the request body at a new time. Raises like `rescheduled`."""
+    spec = spec_of_body(body)
+    _, default_end = shifted_times(spec, time_between(spec.starts_local, starts_at), spec.time_zone)
+    return body_of_spec(moved_copy(spec, starts_at, ends_at or default_end))
+
+
+def without_cancellations(event: Mapping[str, Any]) -> dict[str, Any]:
+    """Return an event's API response with its cancelled slots and days restored.
+
+    A day stays cancelled if another day has taken its time. A cancellation has lifted the day's limit, so
+    the day gets the highest limit of the other days.
+    """
+    reset = deepcopy(dict(event))
+    for item in reset["programme"]:
+        item.get("slots", {})["closed"] = []
+    pools = {pool["key"]: pool for pool in reset["pools"]}
+    scheduled = [day for day in reset["days"] if not day["cancelled"]]
+    day_limits = [pools[day["key"]]["capacity"] for day in scheduled if day["key"] in pools]
+    for day in reset["days"]:
+        if all(
+            day["ends_at"] <= other["starts_at"] or other["ends_at"] <= day["starts_at"]
+            for other in scheduled
         ):
-            continue
-        send = dict(message["send"])
-        if send.get("time"):
-            send["time"] = shift(send["time"])
-        bodies.append({name: message[name] for name in _MESSAGE_FIELDS if name in message} | {"send": send})
-    return bodies
+            day["cancelled"] = False
+            scheduled.append(day)
+            if day_limits and day["key"] in pools:
+                pools[day["key"]]["capacity"] = max(day_limits)
+    return reset

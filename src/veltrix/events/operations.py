@@ -34,7 +34,8 @@ from veltrix.domain.commands import (
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, FullRefund, SeriesMembership
 from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rescheduling import with_slots_shifted
+from veltrix.domain.rescheduling import has_just_ended, with_slots_shifted
+from veltrix.domain.rules.events import full_refund_until_ms
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.slots.spanning import extended_to_last_slot, with_stable_slot_numbers
@@ -52,7 +53,7 @@ from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.paging import find_events
-from veltrix.ports.queries import EventView, Filter
+from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.ports.registration import Ports
 from veltrix.schemas.event_parsing import faults_in_body, parse_event_spec
 from veltrix.schemas.events import (
@@ -172,7 +173,7 @@ def edited_occurrence(series: SeriesMembership, old_spec: EventSpec, new_spec: E
     )
 
 
-def _status_operation(name: str, summary: str) -> Operation:
+def _status_operation(name: str, summary: str, *problems: str) -> Operation:
     return Operation(
         "POST",
         f"/v1/events/{{event}}/{name}",
@@ -184,7 +185,7 @@ def _status_operation(name: str, summary: str) -> Operation:
         awaits_decision=True,
         etag=True,
         returns="The event after the change",
-        problems=("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.NOT_OPEN),
+        problems=("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.NOT_OPEN, *problems),
     )
 
 
@@ -419,6 +420,7 @@ class EventOperations:
             spec,
             series=request.series
             or (None if old_series is None else edited_occurrence(old_series, event.spec, spec)),
+            postponed_ms=event.spec.postponed_ms if spec.starts_local == event.spec.starts_local else None,
         )
         published = event.status is not EventStatus.DRAFT
         if published and not faults and "full_refund_until" not in patch:
@@ -448,7 +450,7 @@ class EventOperations:
         )
         return ChangeEvent(spec, event.version, note, silent=merged_body.notify is False or UNSET)
 
-    @_status_operation("open", "Open or reopen registration")
+    @_status_operation("open", "Open or reopen registration", Refusal.EVENT_POSTPONED)
     async def open(self, request: HttpRequest) -> JsonResponse[EventOut]:
         response = await self._submit_action(request, "open", OpenEvent())
         if response.status == 200:
@@ -463,9 +465,11 @@ class EventOperations:
 
     @_status_operation("cancel", "Cancel the event and notify everybody")
     async def cancel(self, request: HttpRequest) -> JsonResponse[EventOut]:
+        event = (await load_own_event(self._event_cache, request)).event
+        if await has_ended_finally(self._queries, event, self._clock.now_ms()):
+            raise Problem(Refusal.EVENT_ENDED)
         response = await self._submit_action(request, "cancel", CancelEvent())
         if response.status == 200:
-            event = (await load_own_event(self._event_cache, request)).event
             await self._occurrences.on_occurrence_changed(replace(event, status=EventStatus.CANCELLED))
         return response
 
@@ -594,7 +598,7 @@ class EventOperations:
         if spec.payment is None or check_change(old_spec, spec, published=True):
             return spec
         now_ms = self._clock.now_ms()
-        until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
+        until_ms = full_refund_until_ms(spec, now_ms)
         start_or_venue_changed = spec.starts_ms() != old_spec.starts_ms() or spec.venue != old_spec.venue
         if not start_or_venue_changed or until_ms <= now_ms:
             return spec
@@ -618,6 +622,15 @@ async def load_own_event(event_cache: EventCache, request: HttpRequest) -> Cache
     if cached_event.event.organizer != request.organizer_key.organizer:
         raise Problem("unknown_event")
     return cached_event
+
+
+async def has_ended_finally(queries: Queries, event: Event, now_ms: int) -> bool:
+    """Whether the event ended too long ago to be rescheduled or cancelled."""
+    if event.status is not EventStatus.ENDED or has_just_ended(event, now_ms, is_unattended=False):
+        return False
+    if not has_just_ended(event, now_ms, is_unattended=True):
+        return True
+    return bool(await queries.registrations(Filter(event.id, checked_in=True), after=-1, limit=1))
 
 
 def can_read_as_organizer(key: ApiKey | None, event: Event) -> bool:

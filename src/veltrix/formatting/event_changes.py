@@ -15,6 +15,7 @@ from veltrix.domain.events.event import Change, EventSpec
 from veltrix.domain.mail.announcements import ScheduleMove, reveals_join_url
 from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.formatting.formats import postponed_text
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import event_card, event_time
 from veltrix.formatting.slot_labels import slot_label
@@ -56,7 +57,10 @@ def change_text(
         if not is_place and (move := _main_move(reader_moves, change, spec)):
             old, new = (event_time(spec.on_day(period), fmt) for period in move)
         notes.append(change.note)
-        if old != new:
+        if spec.postponed_ms and not is_place:
+            headlines.append(postponed_text(fmt.language))
+            previous.append(event_time(spec, fmt))
+        elif old != new:
             headlines.append(words[change.aspect.value].format(new=new) if new else words["no_place"])
             previous.append(old)
             has_new_place |= is_place
@@ -121,6 +125,6 @@ def _times(change: Change, spec: EventSpec, fmt: Formatter) -> tuple[str, str]:
     old, new = event_time(before, fmt), event_time(spec, fmt)
     if before.time_zone != spec.time_zone:
         return f"{old} ({before.time_zone})", f"{new} ({spec.time_zone})"
-    if spec.days and old == new:  # several days in between have moved
+    if old == new and (spec.days or change.ends_postponement):  # perhaps several days in between have moved
         return "", event_card(spec, fmt.language, fmt).when
     return old, new

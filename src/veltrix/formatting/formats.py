@@ -222,8 +222,15 @@ def format_iban(iban: str) -> str:
 
 def format_event_time(spec: EventSpec, language: str) -> str:
     """Start and end, in the event's time zone."""
+    if spec.postponed_ms:
+        return postponed_text(language)
     times = spec.starts_ms(), spec.ends_ms(), spec.time_zone
     return f"{format_time_span(*times, language)} ({zone_label(*times)})"
+
+
+def postponed_text(language: str) -> str:
+    """The text that takes the place of a postponed event's time."""
+    return str(texts(language, "formats")["postponed"])
 
 
 def list_separator(language: str) -> str:

@@ -14,6 +14,7 @@ import icalendar
 
 from veltrix.domain.events.event import Day, EventSpec, Text
 from veltrix.domain.slots.schedule import ScheduleEntry, as_scheduled, slots_span
+from veltrix.formatting.formats import language_of, postponed_text
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 CANCELLED: Final = "CANCELLED"
@@ -30,21 +31,35 @@ def new_calendar(method: str) -> icalendar.Calendar:
 
 
 def build_calendar_entry(
-    title: str, venue: str | None, times_ms: tuple[int, int], url: str, *, cancelled: bool, join_url: str = ""
+    title: str,
+    venue: str | None,
+    times_ms: tuple[int, int],
+    url: str,
+    *,
+    cancelled: bool,
+    join_url: str = "",
+    postponed: str = "",
 ) -> icalendar.Event:
-    """The VEVENT of an event; `times_ms` is its start and end. A cancelled one does not block the time."""
+    """The VEVENT of an event; `times_ms` is its start and end.
+
+    `postponed` is the result of `postponement_label`. A cancelled or postponed event does not block the time.
+    """
     entry = icalendar.Event()
-    entry.add("summary", title)
+    entry.add("summary", f"{postponed} · {title}" if postponed else title)
     if venue is not None or join_url:
         entry.add("location", venue or join_url)
     if join_url:
         entry.add("description", join_url)
     entry.add("dtstart", utc_datetime(times_ms[0]))
     entry.add("dtend", utc_datetime(times_ms[1]))
-    entry.add("status", CANCELLED if cancelled else CONFIRMED)
-    entry.add("transp", "TRANSPARENT" if cancelled else "OPAQUE")
+    entry.add("status", CANCELLED if cancelled else "TENTATIVE" if postponed else CONFIRMED)
+    entry.add("transp", "TRANSPARENT" if cancelled or postponed else "OPAQUE")
     entry.add("url", url)
     return entry
+
+
+def postponement_label(spec: EventSpec, locale: str) -> str:
+    return postponed_text(language_of(locale)) if spec.postponed_ms else ""
 
 
 def calendar_days(spec: EventSpec, uid: str) -> list[tuple[str, EventSpec, bool]]:

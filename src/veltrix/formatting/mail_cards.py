@@ -9,7 +9,7 @@ from itertools import groupby
 from typing import Final, Literal, NamedTuple
 
 from veltrix.domain.events.event import EventSpec
-from veltrix.formatting.formats import local_datetime
+from veltrix.formatting.formats import local_datetime, postponed_text
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.schedules import describe_days
 from veltrix.formatting.venues import may_attend_remotely, place_or_online
@@ -52,6 +52,8 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bo
     card = EventCard(spec.title.best(locale), "", place, venue if address else "")
     if spec.sells_passes:
         return card
+    if spec.postponed_ms:
+        return card._replace(when=postponed_text(fmt.language))
     schedule = describe_days(spec.days, spec.time_zone, fmt, is_cancelled=is_cancelled)
     when = event_time(spec, fmt)
     starts_ms = spec.starts_ms()
@@ -66,6 +68,8 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bo
 
 def days_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
     """The card of an event with the list of its days. It is hashable."""
+    if spec.postponed_ms:
+        return event_card(spec, locale, fmt)
     card = dates_card([(spec.on_day(day), "") for day in spec.scheduled_days()], fmt)
     whole_event = event_card(spec, locale, fmt)
     months = tuple((month, tuple(days)) for month, days in card.months)
@@ -136,7 +140,11 @@ def _weekly_slot(spec: EventSpec) -> tuple[object, ...] | None:
     start = _start(spec)
     end = local_datetime(spec.ends_ms(), spec.time_zone)
     offset = start.utcoffset() if may_attend_remotely(spec) else None
-    return (start.weekday(), start.time(), end.time(), offset) if start.date() == end.date() else None
+    return (
+        (start.weekday(), start.time(), end.time(), offset)
+        if start.date() == end.date() and not spec.postponed_ms
+        else None
+    )
 
 
 def _by_month(dates: Sequence[tuple[EventSpec, str]], fmt: Formatter) -> list[tuple[str, list[ListedDate]]]:

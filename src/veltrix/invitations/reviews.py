@@ -108,11 +108,11 @@ class InvitationReviews:
             async for block in self._store.blocks(organizer, event.id):
                 await throttle()
                 await self._queue_answer_webhooks(event, block, guests)
-        if event is None or now_ms >= event.spec.ends_ms():
+        if event is None or event.spec.has_ended(now_ms):
             await self._records.remove(organizer, record.id)
         else:
             await self._records.change(
-                record, Review(is_cancelled, changed_version), due_ms=event.spec.ends_ms()
+                record, Review(is_cancelled, changed_version), due_ms=event.spec.effective_end_ms()
             )
 
     async def _queue_answer_webhooks(self, event: Event, block: Block, guests: GuestList) -> None:

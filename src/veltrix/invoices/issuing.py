@@ -287,10 +287,8 @@ class InvoiceService:
         spec = bill.cached_event.event.spec
         payment = bill.registration.payment
         method = None if payment is UNSET else payment.method
-        has_event_ended = (
-            max(part.cached_event.event.spec.ends_ms() for part in bill.all_parts)
-            <= self._ports.clock.now_ms()
-        )
+        now_ms = self._ports.clock.now_ms()
+        has_event_ended = all(part.cached_event.event.spec.has_ended(now_ms) for part in bill.all_parts)
         texts.at_door = method is PaymentMethod.AT_DOOR
         # Nobody can pay at the door once the event has ended, so the invoice then asks for a bank transfer.
         if method is PaymentMethod.TRANSFER or (texts.at_door and has_event_ended):

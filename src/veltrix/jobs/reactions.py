@@ -42,6 +42,7 @@ class ReactionName(StrEnum):
     INVOICES = "invoices"
     CANCELLED_EVENTS = "cancelled_events"
     NEW_RULES = "new_rules"
+    CODE_REPAIRS = "code_repairs"
 
 
 class Backlog(msgspec.Struct):

@@ -8,6 +8,7 @@ updates. The API shows both as a `MessageOut`.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from datetime import timedelta
 from enum import StrEnum
 from typing import Annotated, Final
 
@@ -19,6 +20,8 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.languages import canonical_tag
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
+from veltrix.domain.rescheduling import shifted_ms
+from veltrix.formatting.formats import format_iso_local
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.notification.previews import Draft, Previews
 from veltrix.records.store import Record
@@ -27,6 +30,7 @@ from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.problems import FieldFault
 
 HOUR_MS: Final = 3_600_000
+MISSED: Final = "missed"
 
 
 class MessageStatus(StrEnum):
@@ -58,7 +62,7 @@ class MessageDates(StrEnum):
 class Send(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     """When to send a message: `now`, `at` a `time`, or `hours` `before_start` or `after_end` of the event.
 
-    The last two move with the event.
+    All but `now` move when the event is rescheduled.
     """
 
     when: When
@@ -127,12 +131,38 @@ class Message(msgspec.Struct):
     people: int = 0
     """The number of recipients, set when sending ends."""
     reason: str = ""
-    """Why the message was stopped automatically: `cancelled`, `late` or `failed`."""
+    """Why the message was stopped automatically: `cancelled`, `late`, `missed` or `failed`."""
     after_cancellation: bool | None = None
     """Whether the event was already cancelled when the message was last saved.
 
     A cancellation stops only messages that were saved before it. None if saved by release 0.7.0 or older.
     """
+    shift_minutes: int = 0
+    """The event's `Moves.shift_minutes` when the message was last saved."""
+
+    def send_for(self, event: Event) -> Send | None:
+        """Return the sending time, moved like the event since the message was saved."""
+        shift = timedelta(minutes=event.moves.shift_minutes - self.shift_minutes)
+        return self.body.send and shifted_send(self.body.send, shift, event.spec.time_zone)
+
+    def due_ms(self, event: Event) -> int | None:
+        """Return when the message is due; None if it is not scheduled, or awaits the event's new date."""
+        send = self.send_for(event)
+        if send is None or self.status is not MessageStatus.SCHEDULED:
+            return None
+        knows_of_postponement = send.when is When.AT and self.changed_ms > event.moves.rescheduled_ms
+        if event.spec.postponed_ms and send.when is not When.NOW and not knows_of_postponement:
+            return None
+        return message_due_ms(send, event)
+
+    def is_missed(self, event: Event) -> bool:
+        """Whether a rescheduling has moved the sending time into the past."""
+        return 0 < (self.due_ms(event) or 0) < event.moves.rescheduled_ms
+
+    def as_missed(self) -> Message:
+        """Return the message as a draft, for which the organizer gets a task."""
+        body = msgspec.structs.replace(self.body, send=None)
+        return msgspec.structs.replace(self, body=body, status=MessageStatus.DRAFT, job="", reason=MISSED)
 
 
 class MessageDeliveries(msgspec.Struct):
@@ -152,7 +182,8 @@ class MessageOut(msgspec.Struct, kw_only=True):
     written to files.
 
     `reason` says why it was not sent to all: the event was `cancelled`, it was too `late`, or it `failed`,
-    for example because a question in its recipient filter was removed.
+    for example because a question in its recipient filter was removed. A message whose time moved into the
+    past with its event is a draft again, and has the reason `missed`.
     """
 
     id: str
@@ -193,7 +224,7 @@ class MessagePage(msgspec.Struct):
 def message_out(record: Record[Message], event: Event) -> MessageOut:
     message = record.value
     body = record.value.body
-    due_ms = None if body.send is None else message_due_ms(body.send, event)
+    due_ms = message.due_ms(event)
     return MessageOut(
         id=record.id,
         event=event.id,
@@ -201,8 +232,8 @@ def message_out(record: Record[Message], event: Event) -> MessageOut:
         to=body.to,
         guests=body.guests,
         texts=body.texts,
-        send=body.send,
-        sends_at=format_timestamp(due_ms) if due_ms and message.status is MessageStatus.SCHEDULED else None,
+        send=message.send_for(event) if message.status is MessageStatus.SCHEDULED else body.send,
+        sends_at=format_timestamp(due_ms) if due_ms and not message.is_missed(event) else None,
         created_at=format_timestamp(record.document.created_ms),
         changed_at=format_timestamp(message.changed_ms),
         began_at=format_timestamp(message.began_ms) if message.began_ms else None,
@@ -230,6 +261,13 @@ def deliveries_out(status_counts: Mapping[NoticeStatus, int], unsent: int = 0) -
         waiting=sum(status_counts.get(status, 0) for status in waiting),
         unsent=unsent,
     )
+
+
+def shifted_send(send: Send, shift: timedelta, zone: str) -> Send:
+    at_ms = parse_instant(send.time or "")
+    if not shift or at_ms is None or at_ms > limits.CLOCK_MAX_MS:
+        return send
+    return msgspec.structs.replace(send, time=format_iso_local(shifted_ms(at_ms, shift, zone), zone))
 
 
 def message_due_ms(send: Send, event: Event) -> int:
@@ -278,5 +316,5 @@ def validate_send_time(send: Send | None, event: Event, now_ms: int) -> Iterator
         yield FieldFault("/send/time", "no_time" if send.time else "missing")
     elif send.when is not When.AT and send.hours is None:
         yield FieldFault("/send/hours", "missing")
-    elif message_due_ms(send, event) <= now_ms:
+    elif message_due_ms(send, event) <= now_ms and (send.when is When.AT or not event.spec.postponed_ms):
         yield FieldFault("/send/time" if send.when is When.AT else "/send/hours", "past")

@@ -159,6 +159,15 @@ class MessageSender:
             await self._add_barrier(key, scheduled, event.id)
         return scheduled
 
+    async def of_event(self, event: Event) -> list[Record[Message]]:
+        return await self.records.page(event.organizer, limits.MESSAGES_PER_EVENT_MAX, event=event.id)
+
+    async def set_aside_missed(self, event: Event) -> None:
+        """Turn missed messages into drafts now, instead of at their jobs' next check."""
+        for record in await self.of_event(event):
+            if record.value.is_missed(event):
+                await self.records.change(record, record.value.as_missed())
+
     async def _add_barrier(self, key: ApiKey, message: Message, event_id: str) -> None:
         if not message.body.earlier:  # past attendees get no announcements about this event
             event = (await self._event_cache.latest(event_id)).event
@@ -290,15 +299,19 @@ class MessageSender:
         now_ms = self._ports.clock.now_ms()
         send = message.body.send
         assert send is not None, "a scheduled message has a sending time"
-        due_ms = message_due_ms(send, event)
+        event = (await self._event_cache.latest(event.id)).event
+        if (due_ms := message.due_ms(event)) is None:
+            due_ms = limits.CLOCK_MAX_MS
         if barrier is None and due_ms <= now_ms:
             await self._add_barrier(context.key, message, event.id)
             event = (await self._event_cache.latest(event.id)).event  # any later change meets the barrier
         is_already_sent = barrier is not None and send.when is When.NOW
         if not is_already_sent and _is_cancelled_since(message, event):
             return await self._finish(record, "cancelled")
-        if send.when is When.BEFORE_START and event.spec.starts_ms() <= now_ms:
+        if send.when is When.BEFORE_START and event.spec.has_begun(now_ms):
             return await self._finish(record, "late")
+        if message.is_missed(event):
+            return None if await self.records.change(record, message.as_missed()) else now_ms
         if due_ms > now_ms:
             if barrier is not None:  # the event was moved after an interrupted step
                 await self._barriers.remove(context.organizer, context.id)

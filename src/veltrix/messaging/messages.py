@@ -412,7 +412,12 @@ class MessageOperations:
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
         cancelled = cached_event.event.status is EventStatus.CANCELLED
         message = msgspec.structs.replace(
-            message, status=status, changed_ms=now_ms, after_cancellation=cancelled
+            message,
+            status=status,
+            changed_ms=now_ms,
+            after_cancellation=cancelled,
+            reason="",
+            shift_minutes=cached_event.event.moves.shift_minutes,
         )
         return await self._sender.schedule(request.organizer_key, message_id, message, cached_event.event)
 

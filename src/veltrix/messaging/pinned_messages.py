@@ -32,6 +32,7 @@ class PinnedMessages:
         organizer = event.organizer
         now_ms = self._clock.now_ms()
         expires_ms = max(now_ms, event.spec.ends_ms()) + limits.PINNED_MESSAGE_DAYS * limits.DAY_MS
+        expires_ms += limits.POSTPONED_RETENTION_MS if event.spec.postponed_ms else 0
         pins = [
             self._pins.new(
                 organizer,

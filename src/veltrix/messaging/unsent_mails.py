@@ -109,7 +109,7 @@ class UnsentMails:
             event = (await self._event_cache.find(event_id)).event
         except Problem:  # deleted
             return False
-        return event.status is not EventStatus.CANCELLED and event.spec.ends_ms() > self._clock.now_ms()
+        return event.status is not EventStatus.CANCELLED and not event.spec.has_ended(self._clock.now_ms())
 
 
 def _catch_up_action(delivery: Delivery, now_ms: int, requested_by: str) -> AdminAction:

@@ -147,7 +147,7 @@ class ShortLinkOperations:
         view = await self._ports.queries.event(current.event)
         if view is None or current.event == requested.event or view.event.status is EventStatus.CANCELLED:
             return True
-        return view.event.spec.ends_ms() < self._ports.clock.now_ms()
+        return view.event.spec.effective_end_ms() < self._ports.clock.now_ms()
 
 
 def _is_valid_word(text: str) -> bool:

@@ -307,7 +307,7 @@ class BookingPaymentOperations:
             total_minor=booked.statement.total_minor,
             due_minor=booked.due_minor,
             called_off=booked.is_event_cancelled,
-            over=spec.ends_ms() <= self._clock.now_ms(),
+            over=spec.has_ended(self._clock.now_ms()),
             link=self._signer.link(registration.id, registration.holder) if with_link else UNSET,
         )
 

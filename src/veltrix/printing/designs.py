@@ -155,6 +155,13 @@ class PrintDesigns:
         event_design = await self._load(event.organizer, event.id)
         return event_design or await self._load(event.organizer, _DEFAULT_RECORD_ID) or PrintDesign()
 
+    async def copy(self, source: Event, target: Event) -> None:
+        if design := await self._load(source.organizer, source.id):
+            now_ms = self._clock.now_ms()
+            await self._records.add(
+                self._records.new(target.organizer, target.id, design, now_ms, event=target.id)
+            )
+
     async def _load(self, organizer: str, record_id: str) -> PrintDesign | None:
         record = await self._records.get(organizer, record_id)
         return None if record is None else record.value

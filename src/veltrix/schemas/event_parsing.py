@@ -14,6 +14,7 @@ from veltrix.domain.events.event import (
     SETTINGS,
     AccessCode,
     CheckInList,
+    CodeBatch,
     Day,
     EventSpec,
     Form,
@@ -63,8 +64,7 @@ def parse_event_spec(
 ) -> tuple[EventSpec, list[FieldFault]]:
     """Convert a request body to an `EventSpec`, and return it with the validation errors.
 
-    `current` is the stored specification if the event exists. An event from release 0.1 keeps that release's
-    access code rules (`codes_by_category` is false) until its codes change.
+    `current` is the stored specification if the event exists.
     """
     faults: list[FieldFault] = []
     if not body.pools and not body.hall:
@@ -72,7 +72,7 @@ def parse_event_spec(
     current_codes = current.access_codes if current else ()
     codes = tuple(parse_access_codes(body.access_codes, hashes, current_codes, faults))
     payment = body.payment or None
-    batches = body.code_batches or []
+    batches = tuple(parse_code_batches(body.code_batches or [], faults))
     spec = EventSpec(
         slug=body.slug,
         title=_parse_text("/title", body.title, faults),
@@ -95,9 +95,9 @@ def parse_event_spec(
         form=_parse_form(body.form, faults, current),
         access_codes=codes,
         reminders=None if body.reminders is None else tuple(body.reminders),
-        codes_by_category=(bool(codes or batches) and not _keeps_legacy_codes(current, codes))
+        codes_by_category=(bool(codes or batches) and not _keeps_legacy_codes(current, codes, batches))
         or any(ticket_type.needs_code for ticket_type in body.categories),
-        code_batches=tuple(parse_code_batches(batches, faults)),
+        code_batches=batches,
         payment=parse_payment_terms(payment, _parse_instructions(body, faults), faults),
         check_in_lists=_parse_check_in_lists(body, faults),
         unpaid_limit=_parse_unpaid_limit(body),
@@ -140,9 +140,14 @@ def _with_days(
     return spec
 
 
-def _keeps_legacy_codes(current: EventSpec | None, codes: tuple[AccessCode, ...]) -> bool:
-    """Return whether the event uses the first release's access code rules and its codes are unchanged."""
-    if current is None or current.codes_by_category:
+def _keeps_legacy_codes(
+    current: EventSpec | None, codes: tuple[AccessCode, ...], batches: tuple[CodeBatch, ...]
+) -> bool:
+    """Return whether the event keeps the first release's code rules, under which batches do nothing.
+
+    An edit of something else must neither change old codes nor let an inactive batch lock a sale.
+    """
+    if current is None or current.codes_by_category or (not codes and batches != current.code_batches):
         return False
     return replace(current, access_codes=codes).without_code_texts() == current.without_code_texts()
 

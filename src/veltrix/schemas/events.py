@@ -516,6 +516,7 @@ class EventOut(msgspec.Struct, kw_only=True):
     quantity_discounts: list[QuantityDiscountBody] = []
     days: list[DayOut] = []
     draw: DrawOut | None = None
+    postponed_at: str | UnsetType = UNSET
     access_codes: list[AccessCodeOut] | UnsetType = UNSET
     code_batches: list[CodeBatchOut] | UnsetType = UNSET
     metadata: dict[str, str] | UnsetType = UNSET
@@ -617,6 +618,7 @@ def event_out(
         programme=_programme_out(spec),
         days=days_out(spec.days),
         draw=draw_out(spec.draw),
+        postponed_at=format_timestamp(spec.postponed_ms) if spec.postponed_ms else UNSET,
         series=None if spec.series is None else spec.series.id,
         created_at=format_timestamp(event.created_ms),
         changed_at=format_timestamp(event.changed_ms),

@@ -35,7 +35,7 @@ def _find_likely_mistakes(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
     for name, local in times.items():
         if is_skipped_time(local, spec.time_zone):
             yield FieldFault(name, "skipped_time")
-    if spec.ends_ms() <= now_ms:
+    if spec.has_ended(now_ms):
         yield FieldFault("/days" if spec.days else "/ends_at", "past")
     if spec.draw is not None and spec.draw.closes_ms <= now_ms:
         yield FieldFault("/draw/closes_at", "past")

@@ -565,7 +565,7 @@ def add_details(
     `spec` is the event's current one: a hold ends with the event, and the end may have moved.
     """
     if spec is not None and registration.hold_deadline_ms is not None:
-        body.hold_deadline = format_timestamp(min(registration.hold_deadline_ms, spec.ends_ms()))
+        body.hold_deadline = format_timestamp(min(registration.hold_deadline_ms, spec.effective_end_ms()))
     if spec is not None and pass_terms_of(spec, registration):
         until = format_timestamp(valid_until_ms(spec, registration))
         body.card = CardLeft(total_visits(spec, registration), visits_left(spec, registration), until)

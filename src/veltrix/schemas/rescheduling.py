@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Final
 
 import msgspec
 from msgspec import Meta
@@ -10,6 +10,7 @@ from msgspec import Meta
 from veltrix.domain import limits
 from veltrix.schemas.days import Local
 from veltrix.schemas.events import EventOut
+from veltrix.web.operations import QueryParam
 
 
 class RescheduleBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -19,9 +20,27 @@ class RescheduleBody(msgspec.Struct, forbid_unknown_fields=True):
     ends_at: Local | None = None  # by default, the event keeps its length
     revalidate_tickets: bool = False  # make checked-in tickets valid again
     full_refund: bool = True  # let buyers cancel for a full refund, for two weeks or until the start
-    reopen: bool = True  # reopen sales if the event has already ended
+    reopen: bool = True  # reopen sales if the event has ended or was postponed
     notify: bool = True
     change_note: Annotated[str, Meta(max_length=limits.CHANGE_NOTE_MAX_CHARS)] = ""
+    open_sale_earlier: bool | msgspec.UnsetType = msgspec.UNSET
+
+
+class PostponeBody(msgspec.Struct, forbid_unknown_fields=True):
+    """What a postponement without a new date means for people who have registered."""
+
+    full_refund: bool = True
+    notify: bool = True
+    change_note: Annotated[str, Meta(max_length=limits.CHANGE_NOTE_MAX_CHARS)] = ""
+
+
+class MovedTime(msgspec.Struct):
+    """A time before and after a rescheduling."""
+
+    kind: str
+    name: str
+    before: str
+    after: str | None
 
 
 class RescheduleImpact(msgspec.Struct):
@@ -41,3 +60,19 @@ class RescheduleImpact(msgspec.Struct):
     people: int = 0  # people who get a mail
     used_tickets: int = 0  # tickets that were checked in
     refund_minor: int = 0  # the most that `full_refund` could cost, in minor units such as cents
+    times: list[MovedTime] = []
+    earlier_sale_at: str | None = None
+
+    def add(self, later: RescheduleImpact) -> None:
+        """Add the impact on a later occurrence. Of its times, only the missed ones are listed."""
+        for name in self.__struct_fields__:
+            if isinstance(count := getattr(later, name), int):
+                setattr(self, name, getattr(self, name) + count)
+        self.times += [time for time in later.times if time.after is None]
+        self.earlier_sale_at = self.earlier_sale_at or later.earlier_sale_at
+
+
+NEW_TIME_PARAMS: Final = (
+    QueryParam("starts_at", "The new start, as local time. Default: the present one.", {"type": "string"}),
+    QueryParam("ends_at", "The new end, as local time. Default: the length stays.", {"type": "string"}),
+)

@@ -25,15 +25,15 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus, SeriesMembership, Text
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind
-from veltrix.events.copies import copy_scheduled_messages, instant_shifter, shift_event
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.stalls import WorkKind
 from veltrix.messaging.record_webhooks import RecordWebhooks
+from veltrix.organizers.record_copies import RecordCopier
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.queries import EventView, Filter, Queries
-from veltrix.ports.system import Clock
+from veltrix.ports.queries import EventView, Filter
+from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.records.store import Record
 from veltrix.schemas.recurrence import (
@@ -44,6 +44,7 @@ from veltrix.schemas.recurrence import (
     shift_local_time,
 )
 from veltrix.series.occupancy import is_underbooked
+from veltrix.series.occurrence_settings import planned_body
 from veltrix.series.records import KIND, Occurrence, Series, SeriesStore, spec_fingerprint
 from veltrix.web.problems import Problem
 
@@ -108,8 +109,6 @@ def with_planned_occurrences(series: Series, now_ms: int) -> Series:
 
 def occurrence_body(series: Series, planned_start: str) -> dict[str, Any]:
     """Return the request body that creates the event for an occurrence, given its planned local start."""
-    # `model` is the local start time of the template event.
-    offset = datetime.fromisoformat(planned_start) - datetime.fromisoformat(series.model)
     slug = series.template["slug"]
     day = planned_start[:10]
     # Several occurrences on one day also need their time in the slug: "yoga-2031-03-18-1900".
@@ -117,7 +116,7 @@ def occurrence_body(series: Series, planned_start: str) -> dict[str, Any]:
         day = f"{day}-{planned_start[11:].replace(':', '')}"
     # Leave room for the day, and for a number that resolves a slug conflict.
     prefix = slug[: limits.SLUG_MAX_CHARS - len(day) - len("-00-")]
-    return shift_event(series.template, offset) | {"slug": f"{prefix}-{day}"}
+    return planned_body(series, planned_start) | {"slug": f"{prefix}-{day}"}
 
 
 class PassSync(Protocol):
@@ -137,8 +136,7 @@ class LowBookingAlerts(Protocol):
 class OccurrenceGenerator:
     def __init__(
         self,
-        queries: Queries,
-        clock: Clock,
+        ports: Ports,
         brandings: BrandingStore,
         webhooks: RecordWebhooks,
         jobs: JobRunner,
@@ -147,10 +145,12 @@ class OccurrenceGenerator:
         pass_sync: PassSync,
         alerts: LowBookingAlerts | None,
         retries: Retries,
+        copier: RecordCopier,
     ) -> None:
+        self._copier = copier
         self.store = self._store = store
-        self._queries = queries
-        self._clock = clock
+        self._queries = ports.queries
+        self._clock = ports.clock
         self._brandings = brandings
         self._jobs = jobs
         self.requests = self._requests = requests
@@ -454,7 +454,7 @@ class OccurrenceGenerator:
                 event_id = unsaved_event_id
             branding = StoredBranding(same_as=series_id)
             await self._brandings.save(context.organizer, event_id, branding)
-            await self._copy_messages(context, series, occurrence, event_id)
+            await self._copy_records(context, series, occurrence, event_id)
             if series.open:
                 await self._requests.send(
                     context, "POST", f"/v1/events/{event_id}/open", dedup_key=f"{key_prefix}-open"
@@ -462,23 +462,16 @@ class OccurrenceGenerator:
             return event_id
         raise Problem("slug_taken")
 
-    async def _copy_messages(
+    async def _copy_records(
         self, context: _Context, series: Series, occurrence: Occurrence, event_id: str
     ) -> None:
-        """Copy the scheduled messages of the previous occurrence to the new event."""
+        """Copy the print design and scheduled messages of the previous occurrence to the new event."""
         others = [other for other in series.dates if other.event and other.at != occurrence.at]
         if not others:
             return
         # Take the latest earlier occurrence or, if none is earlier, the latest of all.
         previous = max(others, key=lambda other: (other.at < occurrence.at, other.at))
-        response = await self._requests.send(context, "GET", f"/v1/events/{previous.event}/messages")
-        shift_time = instant_shifter(
-            series.zone, datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(previous.at)
-        )
-        for number, message in enumerate(copy_scheduled_messages(response["items"], shift_time)):
-            path = f"/v1/events/{event_id}/messages"
-            dedup_key = f"{event_id}-message-{number}"
-            await self._requests.send(context, "POST", path, message, dedup_key=dedup_key)
+        await self._copier.copy(context.key, previous.event, event_id)
 
     async def _find_unsaved_event(
         self, organizer: str, slug: str, series_id: str, series: Series

@@ -261,7 +261,7 @@ class SeriesStore:
             view = await self._ports.queries.event(occurrence.event)
             if view is None or view.event.status is EventStatus.CANCELLED:
                 continue
-            if view.event.status is not EventStatus.DRAFT or view.event.spec.starts_ms() > now_ms:
+            if view.event.status is not EventStatus.DRAFT or not view.event.spec.has_begun(now_ms):
                 events[view.event.id] = view.event
         return events
 

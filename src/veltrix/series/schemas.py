@@ -8,6 +8,7 @@ lists all occurrences.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import timedelta
 from typing import Annotated, Any, Final
 
@@ -255,4 +256,7 @@ def occurrence_out(
 def is_manually_edited(occurrence: Occurrence, view: EventView) -> bool:
     """Whether the occurrence's event was edited since the series last wrote it."""
     # `made` is the hash of the event's settings at that time; empty if the series has not written them yet.
-    return bool(occurrence.made) and occurrence.made != spec_fingerprint(view.event.spec)
+    spec = view.event.spec
+    if occurrence.made in ("", spec_fingerprint(spec)):
+        return False
+    return occurrence.made != spec_fingerprint(replace(spec, codes_by_category=False))  # a repair is no edit

@@ -13,7 +13,7 @@ from veltrix.domain.mail.announcements import ScheduleMove, changes_since, sched
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import full_refund_for
-from veltrix.domain.slots.schedule import party_schedule, slots_span
+from veltrix.domain.slots.schedule import party_schedule, scheduled_for, slots_span
 from veltrix.domain.statement import statement_of
 from veltrix.formatting.event_changes import NO_CHANGE, ChangeText, change_text
 from veltrix.formatting.formatter import Formatter
@@ -22,7 +22,8 @@ from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProb
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.ports.system import Clock
-from veltrix.series.updates import AttendeeOccurrence, What
+from veltrix.series.update_recipients import AttendeeOccurrence
+from veltrix.series.update_records import What
 
 
 class ChangedOccurrence(NamedTuple):
@@ -135,7 +136,7 @@ class SeriesUpdateMails:
                 occurrences[0].only_join_url_changed and bool(spec.join_url),
                 _shared_change(occurrences, fmt),
             )
-        entries = [occurrence.calendar_entry for occurrence in occurrences if occurrence.calendar_entry]
+        entries = [entry for occurrence in occurrences for entry in occurrence.calendar]
         mail = replace(mail, calendar=entries, event=occurrences[0].view.event.id)
         order = order_of(occurrences[0].registration)
         await self._mailer.send(organizer, email, name, mail, dedup_key=f"{dedup_key} series", order=order)
@@ -157,9 +158,10 @@ def _moved_slots(occurrence: AttendeeOccurrence) -> Sequence[ScheduleMove]:
 
 
 def _format_cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> CancelledOccurrence:
+    spec = scheduled_for(occurrence.registration, occurrence.view.event.spec)
     return CancelledOccurrence(
         occurrence.link,
-        fmt.when(occurrence.previous_start, occurrence.view.event.spec.time_zone),
+        fmt.when(spec.starts_local, spec.time_zone),
         occurrence.holds_pass,
         occurrence.transferred,
         occurrence.registration.has_paid_elsewhere(),
@@ -182,6 +184,8 @@ def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOc
     if moves := _moved_slots(occurrence):
         spec = spec.on_day(moves[0].new)
         previous_start = moves[0].old.starts_local
+    elif span := slots_span(party_schedule(spec, occurrence.registration)):
+        spec, previous_start = spec.on_day(span), span.starts_local
     card = event_card(spec, fmt.language, fmt)
     return ChangedOccurrence(
         url=occurrence.link,
@@ -190,5 +194,5 @@ def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOc
         moved_from=fmt.when(previous_start, spec.time_zone) if spec.starts_local != previous_start else "",
         full_refund_until=full_refund_until,
         paid_by_other=paid_by_other,
-        join_url=occurrence.calendar_entry.join_url if occurrence.calendar_entry else "",
+        join_url=occurrence.calendar[0].join_url if occurrence.calendar else "",
     )

@@ -7,23 +7,29 @@ registration, after which newly generated occurrences open too. A background job
 
 from __future__ import annotations
 
+import asyncio
 from typing import Annotated, Any, Final
 
 import msgspec
 from msgspec import Meta
 
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.events.operations import EVENT_CHANGE_ERRORS
+from veltrix.formatting.formats import format_iso_local
 from veltrix.jobs.runner import JobRunner
 from veltrix.organizers.bulk.job_operations import JobOut, job_created
+from veltrix.organizers.bulk.rescheduling import RescheduleOperations
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.system import Clock
+from veltrix.schemas.rescheduling import NEW_TIME_PARAMS, MovedTime, RescheduleBody, RescheduleImpact
 from veltrix.series.records import SeriesStore
 from veltrix.series.schemas import SeriesDateOut, occurrence_out
-from veltrix.series.updates import NOTIFIED_FIELDS, SeriesUpdates, What
+from veltrix.series.update_records import What
+from veltrix.series.updates import NOTIFIED_FIELDS, SeriesUpdates
 from veltrix.web.operations import EVENTS, Operation, QueryParam
-from veltrix.web.problems import Problem, invalid_query
+from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
 from veltrix.web.requests import Created, HttpRequest
 from veltrix.web.signatures import Query
 
@@ -52,11 +58,12 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     and cancellation policy.
 
     `patch` changes `event` first, as a merge patch. Then people get one mail about it and the later dates.
+    `reschedule` takes its place for a new time: each date then moves as with `rescheduleEvent`.
 
     `also` lists individually edited dates to include. `refund`: payments for cancelled dates are refunded
     where possible.
 
-    With `merge`, all individually edited dates are included, unless they differ in a changed field.
+    With `merge`, all individually edited dates are included, and keep only the values that were edited.
     """
 
     event: _Id  # the occurrence from which the update starts
@@ -65,6 +72,8 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     refund: bool = False
     patch: dict[str, Any] | None = None
     merge: bool = False
+    full_refund: bool | msgspec.UnsetType = msgspec.UNSET
+    reschedule: RescheduleBody | msgspec.UnsetType = msgspec.UNSET
 
 
 _EVENT: Final = QueryParam(
@@ -84,7 +93,11 @@ class SeriesUpdateOperations:
         jobs: JobRunner,
         store: SeriesStore,
         updates: SeriesUpdates,
+        event_cache: EventCache,
+        rescheduling: RescheduleOperations,
     ) -> None:
+        self._event_cache = event_cache
+        self._rescheduling = rescheduling
         self._clock = clock
         self._jobs = jobs
         self.updates = updates
@@ -134,6 +147,40 @@ class SeriesUpdateOperations:
         )
 
     @Operation(
+        "GET",
+        "/v1/series/{series}/reschedule-impact",
+        "getSeriesRescheduleImpact",
+        "Read the impact of rescheduling a date and all later ones",
+        EVENTS,
+        "Adds up `getRescheduleImpact` of the dates that `changeLaterDates` reschedules with `merge`.",
+        scope=Scope.READ,
+        filters_by_event=True,
+        query=(_EVENT, *NEW_TIME_PARAMS),
+        returns="What would follow",
+        problems=("unknown_series", "invalid_body", *EVENT_CHANGE_ERRORS),
+    )
+    async def impact(
+        self, request: HttpRequest, key: ApiKey, series_id: str, query: Query
+    ) -> RescheduleImpact:
+        if not is_id(EVENT, event := query.get("event", "")):
+            raise invalid_query("event", "no_id")
+        _, later = await self.updates.find_affected(key.organizer, series_id, event, What.CHANGE)
+        total = await self._rescheduling.impact(request, await self._event_cache.latest(event), query)
+        times = total.event.starts_at, total.event.ends_at
+        new_times = await self.updates.new_times(key.organizer, series_id, event, times)
+        for occurrence, view, _ in later:
+            old_start = new_start = format_iso_local(view.event.spec.starts_ms(), view.event.spec.time_zone)
+            if occurrence.event in new_times:
+                await asyncio.sleep(0)
+                cached_event = await self._event_cache.latest(occurrence.event)
+                body = RescheduleBody(*new_times[occurrence.event])
+                impact = await self._rescheduling.impact_of(cached_event, body, request.language)
+                total.add(impact)
+                new_start = impact.event.start_time
+            total.times.append(MovedTime("date", "", old_start, new_start))
+        return total
+
+    @Operation(
         "POST",
         "/v1/series/{series}/changes",
         "changeLaterDates",
@@ -153,9 +200,11 @@ class SeriesUpdateOperations:
         first_update = None
         job_key = f"{key.id} {idempotency_key}"
         job_id = await self.updates.find_job_id(key.organizer, series_id, job_key)
-        if not job_id and body.patch is not None:
+        if body.reschedule and (body.patch is not None or body.what is not What.CHANGE):
+            raise invalid_body(FieldFault("/reschedule", "only_reschedule"))
+        if not job_id and (change := body.reschedule or body.patch) is not None:
             first_update = await self.updates.update_first(
-                key, series_id, body.event, body.patch, idempotency_key, request.language
+                key, series_id, body.event, change, idempotency_key, request.language
             )
         job_id = job_id or await self.updates.start(
             key.organizer,
@@ -167,6 +216,7 @@ class SeriesUpdateOperations:
             refund=body.refund,
             first=first_update,
             merge=body.merge,
+            full_refund=body.full_refund is not False,
         )
         job = await self._jobs.records.get(key.organizer, job_id)
         if job is None:

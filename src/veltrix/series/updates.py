@@ -2,148 +2,78 @@
 
 Suppose that the organizer gives one Tuesday's class (the source event) a new venue, and extends that change
 to the later Tuesdays. `start` compares the source with the series' template to find the changed fields, and
-starts a background job. The job updates the template, patches each later occurrence, and finally sends each
-attendee one mail about all their occurrences.
+starts a background job. The job updates the template, calls the single event's operation for each later
+occurrence, and finally sends each attendee one mail about all their occurrences.
 
-An occurrence that was edited manually is skipped, unless the organizer includes it. Such an edit shows as a
+An occurrence that was edited manually is skipped, overwritten or merged. Such an edit shows as a
 mismatch between the event's settings and the hash that the series stored for them (`Occurrence.made`). That
 mismatch also exists briefly during an update, so the updates of a series run one after another.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
-from collections.abc import Set as AbstractSet
-from dataclasses import fields as fields_of
-from dataclasses import replace
 from datetime import datetime, timedelta
-from enum import StrEnum
 from functools import partial
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple
 
 import msgspec
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import holds_pass
-from veltrix.commands.buyers import find_buyer
-from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import RefundMails
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event, EventSpec, EventStatus, SeriesAnnouncement, SeriesMembership
-from veltrix.domain.money.orders import buyer_link
-from veltrix.domain.notices import paying_previous_holders
-from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.slots.spanning import extended_to_last_slot
-from veltrix.encoding.encryption import KeyedHashes, Person, PersonalData
-from veltrix.events.copies import copy_request_body, shift_event
-from veltrix.formatting.sanitizing import sanitize_line
-from veltrix.formatting.venues import join_url_for, may_join
+from veltrix.domain.events.event import Event, EventStatus, SeriesAnnouncement, SeriesMembership
+from veltrix.domain.orders.registration import ACTIVE
+from veltrix.domain.rescheduling import time_between
+from veltrix.domain.validation.event import check_spec
+from veltrix.events.copies import body_of_spec, moved_body, spec_of_body
 from veltrix.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.message_barriers import MessageBarriers
-from veltrix.ports.notification.previews import CalendarEntry
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.ports.system import Clock
-from veltrix.ports.vault import Vault
-from veltrix.schemas.event_parsing import parse_event_spec
-from veltrix.schemas.events import EventIn, editable_fields, event_out
-from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
+from veltrix.schemas.events import editable_fields
 from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, truncate_recurrence
 from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.schemas.rescheduling import RescheduleBody
 from veltrix.series.occurrence_generator import (
     OccurrenceGenerator,
-    occurrence_body,
     series_api_key,
     upcoming_occurrences,
 )
+from veltrix.series.occurrence_settings import (
+    TIME_FIELDS,
+    SeriesMove,
+    changed_fields,
+    is_only_rescheduled,
+    planned_body,
+    shifted_body,
+    with_code_texts,
+)
 from veltrix.series.records import Occurrence, Series, spec_fingerprint
 from veltrix.series.schemas import is_manually_edited
-from veltrix.web.links import Links
+from veltrix.series.three_way_merge import merged
+from veltrix.series.update_recipients import UpdateRecipients
+from veltrix.series.update_records import (
+    Inclusion,
+    SeriesUpdateParams,
+    SeriesUpdateProgress,
+    UpdateContext,
+    What,
+)
+from veltrix.web.form_merging import replacing_patch
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 _RECENT_JOBS: Final = 5
 _QUEUE_POLL_MS: Final = 500
-_API_NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
-_PER_OCCURRENCE_FIELDS: Final = ("slug", "series", "full_refund", "archived", "codes_by_category", "metadata")
-"""The fields that are neither compared with the template nor copied to other occurrences."""
 NOTIFIED_FIELDS: Final = frozenset({"starts_at", "ends_at", "time_zone", "venue", "join_url"})
 """Attendees are notified of changes to these fields, as for single events."""
 _EDITABLE_STATUSES: Final = (EventStatus.DRAFT, EventStatus.OPEN, EventStatus.CLOSED)
 _OPENING_FIELDS: Final = ("categories", "returning", "returning_until", "refund_steps")
 """The fields that the organizer fills in when opening an event."""
-
-
-class What(StrEnum):
-    """The action to apply to the dates."""
-
-    CHANGE = "change"
-    CANCEL = "cancel"
-    OPEN = "open"
-
-
-class Inclusion(msgspec.Struct):
-    """Selects the manually edited occurrences that an update should overwrite."""
-
-    also: list[str]
-    """The ids of the events that the organizer included explicitly."""
-    merge: bool
-    """Whether to include occurrences whose manual edits do not touch the updated fields."""
-
-
-class SeriesUpdateParams(msgspec.Struct):
-    """The parameters of an update job.
-
-    `previous_starts`, `notify`, `by_hand` and `full_refund` are set only if the same request also edited the
-    source event.
-    """
-
-    series: str
-    event: str
-    """The id of the source event, from which `fields` are copied."""
-    what: What
-    fields: list[str]
-    """The API names of the event fields to copy."""
-    occurrences: list[int] = msgspec.field(name="dates")
-    """The numbers of the occurrences to update."""
-    refund: bool
-    """Whether cancelled occurrences are refunded."""
-    previous_starts: dict[str, str] | UnsetType = msgspec.field(default=UNSET, name="before")
-    """The source event's local start time before the edit, keyed by its id."""
-    notify: bool | UnsetType = msgspec.field(default=UNSET, name="tells")
-    """Whether the edit of the source event requires a mail to attendees."""
-    by_hand: bool | UnsetType = UNSET
-    """Whether the source event also differs from the template in other fields."""
-    full_refund: bool | UnsetType = UNSET
-    """Whether attendees are offered a full refund if an occurrence moves."""
-    only_link: bool | UnsetType = UNSET
-    """Whether the join link is the only one of `NOTIFIED_FIELDS` that changes."""
-    announcement: dict[str, Any] | UnsetType = UNSET
-    """`change_note` and `notify` of the first patch, which apply to all occurrences."""
-    queued: Inclusion | UnsetType = UNSET
-    """The organizer's selection, kept only if the job has to wait for earlier updates.
-
-    When those have finished, the job uses the selection to determine its occurrences again.
-    """
-
-
-class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):
-    """The saved state of an update job. `name=` gives a field's key in the stored record."""
-
-    begun: bool = False
-    """Whether the first step, which updates the series itself, is done."""
-    source_fields: dict[str, Any] = msgspec.field(default_factory=dict, name="body")
-    """The source event's editable fields, as of the first step."""
-    source_at: str = msgspec.field(default="", name="at")
-    """The source event's scheduled start. Copied times are shifted by each occurrence's distance from it."""
-    previous_starts: dict[str, str] | UnsetType = msgspec.field(default=UNSET, name="before")
-    """The local start time of each updated event before the update, by event id."""
-    occurrences: list[int] | UnsetType = UNSET
-    """Replaces `SeriesUpdateParams.occurrences` if the job had to wait for earlier updates."""
-
-
-_Context = JobContext[SeriesUpdateParams, SeriesUpdateProgress]
 
 
 class AffectedOccurrence(NamedTuple):
@@ -164,82 +94,8 @@ class FirstOccurrenceUpdate(NamedTuple):
     offers_full_refund: bool
     """Whether attendees who can no longer come are offered a full refund."""
     announcement: dict[str, Any]
-
-
-class AttendeeOccurrence(NamedTuple):
-    """One occurrence in the mail to one attendee."""
-
-    view: EventView
-    link: str
-    previous_start: str
-    """The local start time before the update."""
-    registration: Registration
-    is_guest: bool = False
-    """Whether the attendee's ticket is part of another person's registration."""
-    refunds: bool = False
-    """Whether the payment is being refunded."""
-    holds_pass: bool = False
-    """Whether the attendee holds the multi-visit pass with which the ticket was booked."""
-    transferred: bool = False
-    """Whether the recipient paid for the ticket but gave it away. `link` then leads to their order."""
-    calendar_entry: CalendarEntry | None = None
-    """The calendar entry, which only holders of confirmed tickets get."""
-    only_join_url_changed: bool = False
-    """Whether the online join link is the only change to report."""
-
-
-class SeriesChangeNotifier(Protocol):
-    """Implemented by `series.update_mails`."""
-
-    async def notify(
-        self,
-        organizer: str,
-        email: str,
-        name: str,
-        locale: str,
-        action: What,
-        dates: Sequence[AttendeeOccurrence],
-        dedup_key: str,
-    ) -> None:
-        """Mail a person what happened to their occurrences. Nobody gets two mails with the same
-        `dedup_key`."""
-
-
-def _with_code_texts(event: Event, series: Series, hashes: KeyedHashes) -> Event:
-    """Fill in the event's access code texts from the template. Before release 0.8, only hashes existed."""
-    texts = [code["code"] for code in series.template.get("access_codes", ())]
-    encrypted = {hashes.access_code(text): hashes.encrypt_code(sanitize_line(text)) for text in texts}
-    codes = tuple(
-        replace(code, encrypted=code.encrypted or encrypted.get(code.hash))
-        for code in event.spec.access_codes
-    )
-    return replace(event, spec=replace(event.spec, access_codes=codes))
-
-
-def changed_fields(series: Series, occurrence: Occurrence, view: EventView, hashes: Any) -> dict[str, Any]:
-    """The API fields in which an occurrence differs from the template, with the template's values."""
-    body = msgspec.convert(
-        occurrence_body(series, occurrence.at) | {"full_refund_until": None}, EventIn, strict=False
-    )
-    template_spec, _ = parse_event_spec(body, hashes)
-    current_spec = _with_code_texts(view.event, series, hashes).spec
-    # An end that was merely extended to cover the last time slot is not an edit.
-    if extended_to_last_slot(template_spec).ends_local == current_spec.ends_local:
-        template_spec = extended_to_last_slot(template_spec)
-    template_body = editable_fields(replace(view.event, spec=template_spec))
-    names = [field.name for field in fields_of(EventSpec) if field.name not in _PER_OCCURRENCE_FIELDS]
-    changed = [
-        _API_NAMES.get(name, name)
-        for name in names
-        if getattr(template_spec, name) != getattr(current_spec, name)
-    ]
-    return {name: template_body.get(name) for name in changed}
-
-
-def shifted_fields(body: Mapping[str, Any], names: Sequence[str], offset: timedelta) -> dict[str, Any]:
-    """The named fields of an event's body, with their times shifted by an offset."""
-    shifted = shift_event(body, offset)
-    return {name: shifted.get(name) for name in names}  # a removed hall is absent
+    previous_body: dict[str, Any]
+    rescheduling: RescheduleBody | None
 
 
 async def running_update(jobs: JobRunner, organizer: str, series_id: str) -> str:
@@ -257,27 +113,23 @@ class SeriesUpdates:
     def __init__(
         self,
         queries: Queries,
-        vault: Vault,
         clock: Clock,
-        links: Links,
         event_cache: EventCache,
         refund_mails: RefundMails,
         jobs: JobRunner,
         generator: OccurrenceGenerator,
-        mails: SeriesChangeNotifier,
+        recipients: UpdateRecipients,
         barriers: MessageBarriers,
     ) -> None:
         self._queries = queries
-        self._vault = vault
         self._clock = clock
-        self._links = links
         self._event_cache = event_cache
         self._refund_mails = refund_mails
         self._jobs = jobs
         self._generator = generator
         self._store = generator.store
         self._requests = generator.requests
-        self._mails = mails
+        self._recipients = recipients
         self._barriers = barriers
         self.job_kind = JobKind("series-change", SeriesUpdateParams, SeriesUpdateProgress, self.step)
 
@@ -296,10 +148,10 @@ class SeriesUpdates:
             action is What.OPEN and source_view.event.status is not EventStatus.DRAFT
         ):
             cached_event = await self._event_cache.latest(event)
-            old_values = changed_fields(series, source, source_view, cached_event.hashes)
+            old_values = changed_fields(series, source, cached_event)
             if action is What.OPEN:
                 old_values = {name: old for name, old in old_values.items() if name in _OPENING_FIELDS}
-            codes = _with_code_texts(source_view.event, series, cached_event.hashes).spec.access_codes
+            codes = with_code_texts(source_view.event.spec, series, cached_event.hashes).access_codes
             if not all(code.encrypted for code in codes):
                 old_values.pop("access_codes", None)  # a code without its text cannot be copied
         now_ms = self._clock.now_ms()
@@ -333,11 +185,11 @@ class SeriesUpdates:
         key: ApiKey,
         series_id: str,
         event: str,
-        patch: dict[str, Any],
+        change: dict[str, Any] | RescheduleBody,
         dedup_key: str,
         language: str,
     ) -> FirstOccurrenceUpdate:
-        """Patch one occurrence through the event API, without notifying attendees yet. Raises `Problem`."""
+        """Patch or reschedule one occurrence, without notifying attendees yet. Raises `Problem`."""
         series = (await self._store.find(key.organizer, series_id)).value
         view = await self._queries.event(event)
         if view is None or series.occurrence_of(event) is None:
@@ -348,24 +200,37 @@ class SeriesUpdates:
         )
         context = JobContext(key.organizer, dedup_key, event, job, None, None, self._jobs.create_throttle())
         membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
+        previous_body = await self._body_of(series, event)
+        rescheduling = change if isinstance(change, RescheduleBody) else None
+        method, action = ("POST", "/reschedule") if rescheduling else ("PATCH", "")
         await self._requests.send(
-            context, "PATCH", f"/v1/events/{event}", patch, dedup_key=dedup_key, series=membership
+            context, method, f"/v1/events/{event}{action}", change, dedup_key=dedup_key, series=membership
         )
+        patch = msgspec.to_builtins(change)
         updated_event = (await self._event_cache.latest(event)).event
         await self._generator.on_occurrence_changed(updated_event)
         old_body, new_body = editable_fields(view.event), editable_fields(updated_event)
         changed_names = frozenset(
             name for name in new_body | old_body if new_body.get(name) != old_body.get(name)
         )
+        changed_names -= TIME_FIELDS - patch.keys()  # each occurrence covers its slots by itself
         announcement: dict[str, Any] = {
             name: patch[name] for name in ("change_note", "notify") if name in patch
         }
         return FirstOccurrenceUpdate(
             fields=changed_names,
-            previous_start=view.event.spec.starts_local,
+            previous_start=_start_before(view.event, rescheduling.starts_at if rescheduling else ""),
             offers_full_refund="full_refund_until" not in patch,
             announcement=announcement,
+            previous_body=previous_body,
+            rescheduling=rescheduling,
         )
+
+    async def _body_of(self, series: Series, event: str) -> dict[str, Any]:
+        """Return an occurrence's request body, with the texts of codes, whose ids differ in each event."""
+        cached_event = await self._event_cache.latest(event)
+        hashes = cached_event.hashes
+        return body_of_spec(with_code_texts(cached_event.event.spec, series, hashes), hashes)
 
     async def start(
         self,
@@ -379,6 +244,7 @@ class SeriesUpdates:
         refund: bool,
         first: FirstOccurrenceUpdate | None = None,
         merge: bool = False,
+        full_refund: bool = True,
     ) -> str:
         """Start the job and return its id. With `first`, the mails also cover the edit of that occurrence."""
         pending = await self._pending_updates(organizer, series_id)
@@ -394,14 +260,17 @@ class SeriesUpdates:
         params = SeriesUpdateParams(
             series=series_id, event=event, what=action, fields=list(old_values), occurrences=[], refund=refund
         )
-        params.occurrences = await self._select(organizer, params, affected, inclusion)
+        params.full_refund = full_refund and (first is None or first.offers_full_refund)
+        params.occurrences = _select(action, affected, inclusion)
+        params.merged_occurrences = [item.occurrence.number for item in affected if merge]
+        if action is not What.CANCEL:
+            await self._describe_change(organizer, params, first, inclusion)
         if pending:
             params.queued = inclusion
         if first is not None:
             params.previous_starts = {event: first.previous_start}
-            params.notify = bool(NOTIFIED_FIELDS & first.fields)
+            params.notify = bool(NOTIFIED_FIELDS & first.fields or first.rescheduling)
             params.by_hand = bool(uncopied_fields)
-            params.full_refund = first.offers_full_refund
             params.announcement = first.announcement or UNSET
         if action is What.CHANGE and NOTIFIED_FIELDS.intersection(first.fields if first else old_values) == {
             "join_url"
@@ -409,7 +278,12 @@ class SeriesUpdates:
             params.only_link = True
         key = series_api_key(organizer, series_id)
         job = await self._jobs.start(
-            key, self.job_kind, params, about=series_id, total=len(params.occurrences), dedup_key=dedup_key
+            key,
+            self.job_kind,
+            params,
+            about=series_id,
+            total=len(params.merged_occurrences or params.occurrences),
+            dedup_key=dedup_key,
         )
         return job.id
 
@@ -427,41 +301,50 @@ class SeriesUpdates:
             and (job.done < job.total or not self.job_kind.progress_of(job).begun)
         ]
 
-    async def _select(
+    async def _describe_change(
         self,
         organizer: str,
         params: SeriesUpdateParams,
-        affected: Sequence[AffectedOccurrence],
+        first: FirstOccurrenceUpdate | None,
         inclusion: Inclusion,
-    ) -> list[int]:
-        """The numbers of the occurrences to update."""
-        included = set(inclusion.also)
+    ) -> None:
+        """Record how the source has changed: by this request, or else since it was like the template."""
+        series = (await self._store.find(organizer, params.series)).value
+        source, cached_event = _source_of(series, params.event), await self._event_cache.latest(params.event)
+        spec = cached_event.event.spec
+        params.overwritten = inclusion.also
         if inclusion.merge:
-            included.update(
-                await self._events_edited_in_other_fields(
-                    organizer, params.series, affected, set(params.fields)
-                )
+            params.merge_base = first.previous_body if first else planned_body(series, source.at)
+        if first and first.rescheduling:
+            params.rescheduling = msgspec.structs.replace(first.rescheduling, ends_at=spec.ends_local)
+        elif not first and params.what is What.CHANGE and is_only_rescheduled(series, source, cached_event):
+            params.rescheduling = RescheduleBody(
+                spec.starts_local, spec.ends_local, full_refund=bool(params.full_refund)
             )
-        return [
-            item.occurrence.number
-            for item in affected
-            if params.what is What.CANCEL or not item.manually_edited or item.occurrence.event in included
-        ]
 
-    async def _events_edited_in_other_fields(
-        self, organizer: str, series_id: str, affected: Sequence[AffectedOccurrence], names: AbstractSet[str]
-    ) -> list[str]:
-        """The events of the occurrences that were edited manually, but not in these fields."""
+    async def new_times(
+        self,
+        organizer: str,
+        series_id: str,
+        event: str,
+        times: tuple[str, str],
+        overwritten: Sequence[str] = (),
+    ) -> dict[str, tuple[str, str]]:
+        """Return `SeriesUpdateProgress.new_times` for the occurrences after an event that gets `times`."""
         series = (await self._store.find(organizer, series_id)).value
-        events = []
-        for item in affected:
-            if item.manually_edited:
-                hashes = (await self._event_cache.latest(item.occurrence.event)).hashes
-                if names.isdisjoint(changed_fields(series, item.occurrence, item.view, hashes)):
-                    events.append(item.occurrence.event)
-        return events
+        _, affected = await self.find_affected(organizer, series_id, event, What.CHANGE)
+        source = (await self._event_cache.latest(event)).event
+        move = SeriesMove(series, _source_of(series, event), _start_before(source, times[0]), times)
+        new_times = {series_id: move.template_times()}
+        for occurrence, view, is_edited in affected:
+            await asyncio.sleep(0)
+            spec, keeps_own = view.event.spec, is_edited and occurrence.event not in overwritten
+            moved = move.times_of(occurrence, spec, keeps_own=keeps_own)
+            if moved and moved != (spec.starts_local, spec.ends_local):
+                new_times[occurrence.event] = moved
+        return new_times
 
-    async def step(self, context: _Context) -> int | None:
+    async def step(self, context: UpdateContext) -> int | None:
         """Update the series itself, then its occurrences in batches, and finally notify the attendees.
 
         Return 0 to continue at once, a timestamp to wait for earlier updates, or None when the job is done.
@@ -478,13 +361,21 @@ class SeriesUpdates:
                 _, affected = await self.find_affected(
                     context.organizer, params.series, params.event, params.what
                 )
-                progress.occurrences = await self._select(context.organizer, params, affected, params.queued)
-                job.total = len(progress.occurrences)
+                progress.occurrences = _select(params.what, affected, params.queued)
+                job.total = len(params.merged_occurrences or progress.occurrences)
+            if (request := params.rescheduling) and not progress.new_times:
+                times = request.starts_at, request.ends_at or ""
+                progress.new_times = await self.new_times(
+                    context.organizer, params.series, params.event, times, params.overwritten
+                )
+                return 0  # store them first, so that a repeated step moves nothing twice
+            if params.merge_base:
+                progress.own_fields = await self._own_fields(context, series)
             await self._update_series(context, series)
             progress.begun, progress.previous_starts = True, dict(params.previous_starts or {})
             return 0
         numbers = params.occurrences if progress.occurrences is UNSET else progress.occurrences
-        remaining = numbers[job.done :]
+        remaining = (params.merged_occurrences or numbers)[job.done :]
         for number in remaining[: limits.SERIES_CHUNK]:
             # Pause while live requests are waiting.
             await context.throttle()
@@ -501,10 +392,21 @@ class SeriesUpdates:
         if notifies and (params.announcement or {}).get("notify", True) is not False:
             if await self._follows_message(context):
                 return self._clock.now_ms() + _QUEUE_POLL_MS
-            await self._notify_attendees(context, series)
+            await self._recipients.notify(context, series)
         return None
 
-    async def _follows_message(self, context: _Context) -> bool:
+    async def _own_fields(self, context: UpdateContext, series: Series) -> dict[str, list[str]]:
+        params = context.params
+        _, affected = await self.find_affected(context.organizer, params.series, params.event, params.what)
+        return {
+            occurrence.event: list(
+                changed_fields(series, occurrence, await self._event_cache.latest(occurrence.event))
+            )
+            for occurrence, _, is_edited in affected
+            if is_edited and occurrence.event not in params.overwritten
+        }
+
+    async def _follows_message(self, context: UpdateContext) -> bool:
         """Return whether an earlier message to an updated occurrence is still being queued."""
         for event, version in (await self._barriers.versions(context.organizer)).items():
             view = (
@@ -516,7 +418,7 @@ class SeriesUpdates:
                 return True
         return False
 
-    async def _update_series(self, context: _Context, series: Series) -> None:
+    async def _update_series(self, context: UpdateContext, series: Series) -> None:
         """Apply the update to the template for future occurrences. A cancellation ends the recurrence
         instead."""
         params, progress = context.params, context.progress
@@ -524,20 +426,16 @@ class SeriesUpdates:
         view = await self._queries.event(params.event)
         if source is None or view is None:
             raise Problem("unknown_event")
-        progress.source_fields = editable_fields(view.event)
-        if "access_codes" in params.fields:  # with their texts, because their ids differ in each event
-            hashes = (await self._event_cache.latest(params.event)).hashes
-            event = _with_code_texts(view.event, series, hashes)
-            source_body = msgspec.to_builtins(event_out(event, "", full=True, hashes=hashes))
-            progress.source_fields["access_codes"] = copy_request_body(source_body)["access_codes"]
+        progress.source_fields = await self._body_of(series, params.event)
         progress.source_at = source.at
 
         def change(current: Series) -> Series:
             if params.what is What.CANCEL:
                 return _ended_before(current, source)
-            # Shift the copied times to the date that the template describes (`model`).
-            offset = datetime.fromisoformat(current.model) - datetime.fromisoformat(source.at)
-            template = current.template | shifted_fields(progress.source_fields, params.fields, offset)
+            if params.rescheduling:
+                template = moved_body(current.template, *progress.new_times[params.series])
+            else:
+                template = _updated_template(context, current)
             occurrences = [
                 msgspec.structs.replace(stored, made=spec_fingerprint(view.event.spec))
                 if stored.number == source.number and not params.by_hand
@@ -549,7 +447,9 @@ class SeriesUpdates:
 
         await self._generator.sync_passes(await self._store.update(context.organizer, params.series, change))
 
-    async def _update_occurrence(self, context: _Context, series: Series, occurrence: Occurrence) -> bool:
+    async def _update_occurrence(
+        self, context: UpdateContext, series: Series, occurrence: Occurrence
+    ) -> bool:
         """Change, open or cancel one occurrence; False if that is no longer possible."""
         params = context.params
         progress = context.progress
@@ -562,21 +462,11 @@ class SeriesUpdates:
         cancelled = cancels and _cancelled_by_series(view)
         if view.event.status not in _EDITABLE_STATUSES and not cancelled:
             return False
-        progress.previous_starts = progress.previous_starts or {}
-        progress.previous_starts.setdefault(occurrence.event, view.event.spec.starts_local)
-        membership = SeriesMembership(
-            params.series, _cancellation_kind(params) if cancels else SeriesAnnouncement.CHANGE
-        )
-        offset = datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(progress.source_at)
-        patch = {} if cancels else shifted_fields(progress.source_fields, params.fields, offset)
-        patch |= params.announcement or {}
-        if params.full_refund is False:  # by default the API offers a full refund when an event moves
-            offer = view.event.spec.full_refund
-            patch["full_refund_until"] = None if offer is None else format_timestamp(offer.until_ms)
         try:
-            if not cancelled:
-                key = f"change-{occurrence.number}"
-                await self._requests.send(context, "PATCH", path, patch, item_key=key, series=membership)
+            if cancelled or await self._change(context, series, occurrence, view):
+                progress.previous_starts = {occurrence.event: view.event.spec.starts_local} | (
+                    progress.previous_starts or {}
+                )
             if params.what is What.OPEN:
                 await self._requests.send(
                     context, "POST", f"{path}/open", item_key=f"open-{occurrence.number}"
@@ -610,7 +500,40 @@ class SeriesUpdates:
             )
         return True
 
-    async def _cancel(self, context: _Context, occurrence: Occurrence, *, cancelled: bool) -> None:
+    async def _change(
+        self, context: UpdateContext, series: Series, occurrence: Occurrence, view: EventView
+    ) -> bool:
+        """Reschedule or patch an occurrence, and return whether its attendees are concerned."""
+        params, path = context.params, f"/v1/events/{occurrence.event}"
+        announced = _cancellation_kind(params) if params.what is What.CANCEL else SeriesAnnouncement.CHANGE
+        membership = SeriesMembership(params.series, announced)
+        send = partial(
+            self._requests.send, context, item_key=f"change-{occurrence.number}", series=membership
+        )
+        if params.what is What.CANCEL:
+            await send("PATCH", path, {})
+            return True
+        if params.rescheduling:
+            if times := context.progress.new_times.get(occurrence.event):
+                body = msgspec.structs.replace(params.rescheduling, starts_at=times[0], ends_at=times[1])
+                await send("POST", f"{path}/reschedule", body)
+            return bool(times)
+        own = await self._body_of(series, occurrence.event)
+        updated = overwriting = _updated_fields(context, occurrence.at, own)
+        if own_fields := context.progress.own_fields.get(occurrence.event):
+            updated = _updated_fields(context, occurrence.at, own, own_fields)
+        if view.event.spec.postponed_ms:
+            updated = {name: value for name, value in updated.items() if name not in TIME_FIELDS}
+        if patch := replacing_patch({name: own.get(name) for name in updated}, updated):
+            if "form" in patch:
+                patch["form"]["version"] = max(updated["form"]["version"], own["form"]["version"] + 1)
+            if params.full_refund is False:  # by default the API offers a full refund when an event moves
+                offer = view.event.spec.full_refund
+                patch["full_refund_until"] = None if offer is None else format_timestamp(offer.until_ms)
+            await send("PATCH", path, patch | (params.announcement or {}))
+        return any(updated[name] == overwriting[name] for name in NOTIFIED_FIELDS.intersection(updated))
+
+    async def _cancel(self, context: UpdateContext, occurrence: Occurrence, *, cancelled: bool) -> None:
         """Cancel an occurrence unless it is already `cancelled`, and refund it if requested. Raises
         `Problem`."""
         path = f"/v1/events/{occurrence.event}"
@@ -627,7 +550,7 @@ class SeriesUpdates:
                 context, "POST", f"{path}/actions", body, item_key=f"refund-{occurrence.number}"
             )
 
-    async def _suppress_refund_mails(self, context: _Context, event: str) -> None:
+    async def _suppress_refund_mails(self, context: UpdateContext, event: str) -> None:
         """Suppress the individual mails about online refunds for this event: the combined mail announces
         them."""
         async for page in registration_pages(self._queries, Filter(event, ACTIVE)):
@@ -635,101 +558,51 @@ class SeriesUpdates:
             for registration in page:
                 await self._refund_mails.suppress_refund_mail(context.organizer, registration)
 
-    async def _notify_attendees(self, context: _Context, series: Series) -> None:
-        """Send each attendee one mail about all their occurrences. A retry sends no duplicates."""
-        # The name, locale and occurrences of each recipient, by e-mail address.
-        recipients: dict[str, tuple[str, str, list[AttendeeOccurrence]]] = {}
-        old_starts = context.progress.previous_starts or {}
-        action = context.params.what
-        refunds = action is What.CANCEL and context.params.refund
-        only_link = bool(context.params.only_link)
-        for occurrence in series.dates:
-            if occurrence.event not in old_starts:
-                continue
-            view = await self._queries.event(occurrence.event)
-            if view is None:
-                continue
-            async for page in registration_pages(self._queries, Filter(occurrence.event, ACTIVE)):
-                await context.throttle()
-                calendar_sequence = await latest_sequence(
-                    self._queries, await self._event_cache.find(occurrence.event)
-                )
-                for registration, decrypted in zip(
-                    page, await decrypt_registrations(self._vault, page), strict=True
-                ):
-                    if only_link and not may_join(view.event, registration):
-                        continue
-                    booked = AttendeeOccurrence(
-                        view,
-                        link="",
-                        previous_start=old_starts[occurrence.event],
-                        registration=registration,
-                        refunds=refunds,
-                        only_join_url_changed=only_link,
-                    )
-                    people = await self._holders(booked, decrypted, calendar_sequence)
-                    if action is What.CANCEL:
-                        people += await self._previous_holders(booked)
-                    for person, attendee_occurrence in people:
-                        if person.email:
-                            recipient = recipients.setdefault(
-                                person.email.lower(), (person.name, person.locale, [])
-                            )
-                            recipient[2].append(attendee_occurrence)
-        for email, (name, locale, occurrences) in recipients.items():
-            await context.throttle()
-            await self._mails.notify(context.organizer, email, name, locale, action, occurrences, context.id)
 
-    async def _holders(
-        self, booked: AttendeeOccurrence, decrypted: PersonalData, calendar_sequence: int
-    ) -> list[tuple[Person, AttendeeOccurrence]]:
-        """The contact and the guests, each with their own link and calendar entry."""
-        registration = booked.registration
-        signer = self._links.signer
-        page = self._links.page
-        event = booked.view.event
+def _source_of(series: Series, event: str) -> Occurrence:
+    if (source := series.occurrence_of(event)) is None:
+        raise invalid_body(FieldFault("/event", "no_date"))
+    return source
 
-        def entry(ticket_number: int | None) -> CalendarEntry | None:
-            if registration.status is not RegistrationStatus.CONFIRMED:
-                return None
-            identity = entry_identity(registration.id, ticket_number, decrypted.person, calendar_sequence)
-            is_cancelled = event.status is EventStatus.CANCELLED
-            return CalendarEntry(event, *identity, is_cancelled, join_url_for(event, registration))
 
-        people = []
-        if decrypted.person is not None:
-            link = page(signer.link(registration.id, registration.holder))
-            has_pass = await holds_pass(self._queries, self._vault, registration)
-            people.append(
-                (
-                    decrypted.person,
-                    booked._replace(link=link, holds_pass=has_pass, calendar_entry=entry(None)),
-                )
-            )
-        for ticket in registration.active_tickets():
-            if (guest := decrypted.seats.get(ticket.number)) is not None:
-                link = page(signer.ticket_link(registration.id, ticket.number, ticket.holder))
-                people.append(
-                    (
-                        guest,
-                        booked._replace(
-                            link=link, is_guest=True, refunds=False, calendar_entry=entry(ticket.number)
-                        ),
-                    )
-                )
-        return people
+def _start_before(event: Event, new_start: str) -> str:
+    """Return an occurrence's start before its move to `new_start`, which may have happened already."""
+    moved_from = event.spec.series.moved_from if event.spec.series else None
+    return moved_from if moved_from and event.spec.starts_local == new_start else event.spec.starts_local
 
-    async def _previous_holders(self, booked: AttendeeOccurrence) -> list[tuple[Person, AttendeeOccurrence]]:
-        """Return the previous holders who paid for the registration, each with their order link."""
-        people = []
-        for buyer in paying_previous_holders(booked.registration):
-            if contact := await find_buyer(self._queries, booked.registration, buyer.order):
-                # `box` holds the previous holder's encrypted contact details.
-                (person,) = await decrypt_payloads(self._vault, contact.registration.event, [contact.box])
-                link = self._links.page(buyer_link(self._links.signer, contact))
-                if person is not None:
-                    people.append((person, booked._replace(link=link, transferred=True)))
-        return people
+
+def _select(action: What, affected: Sequence[AffectedOccurrence], inclusion: Inclusion) -> list[int]:
+    """The numbers of the occurrences to update."""
+    return [
+        occurrence.number
+        for occurrence, _, is_edited in affected
+        if action is What.CANCEL or not is_edited or occurrence.event in inclusion.also
+    ]
+
+
+def _updated_fields(
+    context: UpdateContext, planned_start: str, own: Mapping[str, Any], own_fields: Sequence[str] = ()
+) -> dict[str, Any]:
+    """Return the values that the update gives to the request body `own`; None removes a field."""
+    params, source = context.params, context.progress.source_fields
+    base = params.merge_base or source
+    offset = time_between(base["starts_at"], own["starts_at"])
+    has_moved_as_a_whole = offset == time_between(base["ends_at"], own["ends_at"])
+    if not (has_moved_as_a_whole and TIME_FIELDS.isdisjoint(params.fields)):
+        offset = time_between(context.progress.source_at, planned_start)
+    after = shifted_body(source, offset)
+    before = shifted_body(base, offset) if params.merge_base else own
+    return {
+        name: merged(before.get(name), after.get(name), own.get(name), keeps_own=name in own_fields)
+        for name in params.fields
+    }
+
+
+def _updated_template(context: UpdateContext, series: Series) -> dict[str, Any]:
+    """A change that fits only the source's own edits is left out, or no more dates could be created."""
+    updated = series.template | _updated_fields(context, series.model, series.template)
+    spec = spec_of_body({name: value for name, value in updated.items() if value is not None})
+    return series.template if check_spec(spec) else body_of_spec(spec)
 
 
 def _is_later(occurrence: Occurrence, other: Occurrence) -> bool:

@@ -47,7 +47,7 @@ _PATH_PARTS: Final = {
     "Bank statements": "/bank-statements /payment-questions /payments/uploads",
     "Time slots": "/slots",
     "Ticket types, codes and questions": "/categories /access-codes /questions",
-    "Drafts and previews": "/drafts /v1/preview /{event}/preview",
+    "Drafts and previews": "/drafts /v1/preview /{event}/preview /{series}/reschedule-impact",
     "Files": "/answer-file /answer-files /answer-archive",
     "Series": "/series /bookings /dates /other-dates /visits /card /withdraw",
     "Payments": "/payments /online-payments /online-payment-problems /unaccounted-payments /payment-account"

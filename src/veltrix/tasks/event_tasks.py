@@ -67,7 +67,7 @@ class EventTaskFinder:
             return Task.from_cases(kind, event.id, await orders.ids(label), deadline_ms)
 
         tasks = [await self._refunds(event, orders)]
-        money, starts_ms = orders.totals["money"], event.spec.starts_ms()
+        money, starts_ms = orders.totals["money"], _start_deadline_ms(event)
         if not event.spec.archived:
             tasks.append(await task_for(TaskKind.REFUNDS_ELSEWHERE, Label.REFUND_ELSEWHERE))
             tasks.append(await task_for(TaskKind.CANCELLED_DAY_TICKETS, Label.CANCELLED_DAY))
@@ -98,7 +98,9 @@ class EventTaskFinder:
     async def _missing_files(self, event: Event) -> Task:
         """Return the task for orders that have yet to upload a file that the registration form asks for."""
         orders = {order: None async for order, file in active_files(self.ports, event, SEATED) if file.is_due}
-        return Task.from_cases(TaskKind.MISSING_FILES, event.id, [*reversed(orders)], event.spec.starts_ms())
+        return Task.from_cases(
+            TaskKind.MISSING_FILES, event.id, [*reversed(orders)], _start_deadline_ms(event)
+        )
 
     async def _overdue_transfers(self, event: Event, orders: EventOrders) -> Task:
         """Return the task for overdue bank transfers, with the oldest order's deadline."""
@@ -136,9 +138,9 @@ class EventTaskFinder:
         `expiries_ms` are the hours in which unpaid bank transfer orders expire without a grace period.
         """
         spec = event.spec
-        if spec.ends_ms() > self.ports.clock.now_ms():
+        if not spec.has_ended(self.ports.clock.now_ms()):
             bounced = sorted(await self.people.bounces.bounced_registrations(event.id))
-            yield Task.from_cases(TaskKind.RETURNED_MAILS, event.id, bounced, spec.starts_ms())
+            yield Task.from_cases(TaskKind.RETURNED_MAILS, event.id, bounced, _start_deadline_ms(event))
             if expiries_ms and await self._needs_statement(event, expiries_ms):
                 yield Task(TaskKind.TRANSFERS_DUE, event.id)
         if event.status is EventStatus.OPEN and spec.payment and spec.payment.online:
@@ -155,7 +157,9 @@ class EventTaskFinder:
                     yield Task(TaskKind.NOT_OPENED, event.id)
         if event.status is EventStatus.OPEN:
             invitations = await self._undeliverable_invitations(event)
-            yield Task.from_cases(TaskKind.RETURNED_INVITATIONS, event.id, invitations, spec.starts_ms())
+            yield Task.from_cases(
+                TaskKind.RETURNED_INVITATIONS, event.id, invitations, _start_deadline_ms(event)
+            )
         if spec.payment or costs_money(event):
             # Restoring a backup loses the later bank statements, invoices and refunds. Without a restore,
             # the counts are 0, and the caller drops these tasks.
@@ -193,3 +197,7 @@ class EventTaskFinder:
             for invitation in failed
             if answer_of(invitation, guests) is InvitationAnswer.NONE
         ]
+
+
+def _start_deadline_ms(event: Event) -> int:
+    return 0 if event.spec.postponed_ms else event.spec.starts_ms()

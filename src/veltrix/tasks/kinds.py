@@ -112,6 +112,11 @@ class TaskKind(StrEnum):
     # Background work is delayed.
     STALLED = "stalled", TaskSpec("/people", urgent=True, detail=_stalled_work_name)
 
+    POSTPONED = "postponed", TaskSpec("/settings/time?from=overview", notify=Notify.NEVER)
+    # Scheduled messages have moved into the past with their event.
+    MISSED_MESSAGES = "missed_messages", TaskSpec("/messages")
+    INACTIVE_CODES = "inactive_codes", TaskSpec("/activate-codes", urgent=True)
+    REPAIRED_CODES = "repaired_codes", TaskSpec("/tickets")
     # Applications for tickets await approval.
     APPLICATIONS = "applications", TaskSpec("/guests")
     # Tickets have no time slot.

@@ -91,7 +91,7 @@ class NotificationState(msgspec.Struct):
             if after != before:
                 self.sold[event] = after
                 # Report nothing on the first call, or for an event that had ended by the last summary.
-                if 0 < self.summary_ms < view.event.spec.ends_ms():
+                if 0 < self.summary_ms < view.event.spec.effective_end_ms():
                     sales.append(Sale(event, tickets - tickets_before, paid_minor - paid_before))
         self.summary_ms = now_ms
         return sorted(

@@ -41,6 +41,7 @@ from veltrix.records.answer_files import AnswerFileStore
 from veltrix.records.restores import RestoreStore
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.schemas.unsupported_pairs import unsupported_pairs
+from veltrix.tasks.change_tasks import ChangeTaskFinder
 from veltrix.tasks.kinds import PAYMENT_ACCOUNT_PAGE, Task, TaskKind
 from veltrix.tasks.unsellable import unsellable_seats, unsellable_slot_places
 
@@ -73,6 +74,7 @@ class OrganizationTaskFinder:
     invoice_details: InvoiceDetailsOperations
     restores: RestoreStore
     files: AnswerFileStore
+    changes: ChangeTaskFinder
 
     async def find(self, organizer: str, views: Sequence[EventView]) -> list[Task]:
         upcoming = [view for view in views if view.event.status in UPCOMING]
@@ -88,6 +90,7 @@ class OrganizationTaskFinder:
             self._provider_tasks(organizer),
             self._payment_account_tasks(organizer, paid_events),
             self._vat_tasks(organizer, paid_events),
+            self.changes.find(organizer, upcoming),
         )
         tasks = [task for finder in finders async for task in finder]
         return tasks + [task for view in upcoming for task in self._sale_tasks(view)]

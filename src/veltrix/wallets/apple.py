@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives.serialization import pkcs7
 from cryptography.x509.oid import NameOID
 from PIL import Image, ImageDraw
 
+from veltrix.formatting.formats import postponed_text
 from veltrix.texts import texts
 from veltrix.wallets.pass_content import InvalidWalletCredentials, WalletPassContent, WalletUpdateService
 
@@ -86,6 +87,14 @@ class ApplePasses:
         labels = texts(content.language, "documents")["pass"]
         starts, where, name, ticket = (labels[key] for key in ("starts", "where", "name", "ticket"))
         venue_fields = [{"key": "venue", "label": where, "value": content.venue}] if content.venue else []
+        validity = {"relevantDate": content.starts_at, "expirationDate": content.ends_at}
+        start: dict[str, object] = {"value": content.starts_at or postponed_text(content.language)}
+        if content.starts_at:
+            start |= {
+                "dateStyle": "PKDateStyleMedium",
+                "timeStyle": "PKDateStyleShort",
+                "ignoresTimeZone": True,
+            }
         return {
             "formatVersion": 1,
             "passTypeIdentifier": self.type,
@@ -94,8 +103,7 @@ class ApplePasses:
             "organizationName": content.organizer,
             "description": content.title,
             "logoText": content.organizer,
-            "relevantDate": content.starts_at,
-            "expirationDate": content.ends_at,
+            **(validity if content.starts_at else {}),
             "backgroundColor": _rgb(content.colour or _DEFAULT_COLOUR),
             "foregroundColor": "rgb(255, 255, 255)",
             "labelColor": "rgb(255, 255, 255)",
@@ -109,17 +117,7 @@ class ApplePasses:
             ],
             "eventTicket": {
                 "primaryFields": [{"key": "event", "label": "", "value": content.title}],
-                "secondaryFields": [
-                    {
-                        "key": "starts",
-                        "label": starts,
-                        "value": content.starts_at,
-                        "dateStyle": "PKDateStyleMedium",
-                        "timeStyle": "PKDateStyleShort",
-                        "ignoresTimeZone": True,
-                    },
-                    *venue_fields,
-                ],
+                "secondaryFields": [{"key": "starts", "label": starts, **start}, *venue_fields],
                 "auxiliaryFields": [
                     {"key": "name", "label": name, "value": content.name},
                     {"key": "ticket", "label": ticket, "value": content.category},

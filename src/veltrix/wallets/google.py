@@ -118,8 +118,9 @@ class GooglePasses:
             "issuerName": content.organizer,
             "reviewStatus": "UNDER_REVIEW",
             "eventName": _localized(content, content.title),
-            "dateTime": {"start": content.starts_at, "end": content.ends_at},
         }
+        if content.starts_at:
+            ticket_class["dateTime"] = {"start": content.starts_at, "end": content.ends_at}
         if content.venue:
             venue = _localized(content, content.venue)
             ticket_class["venue"] = {"name": venue, "address": venue}

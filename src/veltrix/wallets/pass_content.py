@@ -18,6 +18,7 @@ class WalletPassContent(NamedTuple):
     organizer: str
     venue: str
     starts_at: str
+    """Empty, like the end, while the event is postponed."""
     ends_at: str
     name: str
     category: str

@@ -115,6 +115,17 @@ def _field_hash(text: str) -> str:
     return blake2b(_normalized(text).encode(), digest_size=_HASH_BYTES).hexdigest()
 
 
+def replacing_patch(target: Any, wanted: Any) -> Any:
+    """Return the JSON Merge Patch that turns `target` into `wanted`."""
+    if not (isinstance(target, dict) and isinstance(wanted, dict)):
+        return wanted
+    return {
+        name: replacing_patch(target.get(name), wanted.get(name))
+        for name in wanted | target
+        if target.get(name) != wanted.get(name)
+    }
+
+
 def merge_patch(target: Any, patch: Any) -> Any:
     """Apply a JSON Merge Patch (RFC 7396)."""
     if not isinstance(patch, dict):

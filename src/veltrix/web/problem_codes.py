@@ -22,6 +22,7 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.VERSION_CONFLICT: 412,
     Refusal.EVENT_CANCELLED: 409,
     Refusal.EVENT_ENDED: 409,
+    Refusal.EVENT_POSTPONED: 409,
     Refusal.INVALID_CHANGE: 422,
     Refusal.NOT_OPEN: 409,
     Refusal.NOT_ENDED_YET: 409,

@@ -37,6 +37,7 @@ from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
     CheckInList,
+    Day,
     EventSpec,
     Form,
     Holds,
@@ -116,6 +117,19 @@ def close_event(reasons: Reasons) -> Judgement:
     event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
     set_event_status(partition, event, reasons)
     return partition.submit(commands.CloseEvent(), event, **sender_for(reasons))
+
+
+def cancel_day(reasons: Reasons) -> Judgement:
+    partition = reasons.partition()
+    spec = SPEC.with_days(
+        Day(f"day-{day}", f"2031-05-0{day}T10:00", f"2031-05-0{day}T12:00") for day in (1, 2)
+    )
+    event = partition.create(spec)
+    if R.EVENT_POSTPONED in reasons:
+        postponed = replace(spec, postponed_ms=partition.now_ms)
+        partition.submit(commands.ChangeEvent(postponed, partition.event(event).version), event)
+    day = "unknown" if R.INVALID_CHANGE in reasons else "day-2"
+    return partition.submit(commands.CancelDay(day, refund=False), event)
 
 
 def end_event(reasons: Reasons) -> Judgement:
@@ -523,6 +537,7 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
     create_event: (R.SLUG_TAKEN, R.INVALID_CHANGE),
     change_event: (R.UNKNOWN_EVENT, R.VERSION_CONFLICT, R.EVENT_CANCELLED, R.EVENT_ENDED, R.INVALID_CHANGE),
     close_event: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN),
+    cancel_day: (R.EVENT_POSTPONED, R.INVALID_CHANGE),
     delete_event: (R.UNKNOWN_EVENT, R.NOT_DELETABLE),
     end_event: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.NOT_OPEN, R.NOT_ENDED_YET),
     register: (
@@ -656,6 +671,7 @@ NOT_IN_RULES_1_BY_CASE: dict[Case, set[R]] = {
     choose_addon: set(R),
     check_in_on_list: set(R),
     delete_event: set(R),
+    cancel_day: set(R),
     use_pass: set(R),
     transfer_ticket: {R.ALREADY_REGISTERED, R.SEATS_PER_PERSON},
 }
@@ -664,6 +680,7 @@ NOT_IN_RULES_1_BY_CASE: dict[Case, set[R]] = {
 EXCLUSIVE = (
     {R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN},  # an event has one status
     {R.EVENT_ENDED, R.NOT_ENDED_YET},
+    {R.EVENT_ENDED, R.EVENT_POSTPONED},
     {R.WINDOW_NOT_OPEN_YET, R.WINDOW_OVER},
     {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_INVALID},  # a missing code is not an invalid one
     {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_USED_UP},

@@ -8,7 +8,7 @@ platform adopts shortly after it starts (`wait_for_rules_adoption`).
 import csv
 import io
 import re
-from datetime import datetime, timedelta
+from datetime import datetime
 
 import icalendar
 import pytest
@@ -19,7 +19,7 @@ from tests.support.payments.refunds import BO, buy_online, cancel_as_attendee, w
 from tests.support.payments.shop import create_held_order, eventually, online_shop
 from tests.support.platform import EVENT, new_idempotency_key, order_body, running_platform
 from veltrix.domain.notices import addressees, buyer_notices
-from veltrix.events.copies import copy_request_body, shift_event
+from veltrix.events.copies import copy_request_body, moved_body
 from veltrix.texts import texts
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -109,7 +109,7 @@ async def test_recurrence_rule_expands_to_days_with_the_same_local_times():
         assert event["end_time"] == "2031-05-01T20:00:00+02:00"
         await change_day(platform, event["id"], "day-1", "cancel", {})
         event = (await platform.organizer.get(f"/v1/events/{event['id']}")).json()
-        body = shift_event(copy_request_body(event), timedelta(days=7)) | {"slug": "again"}
+        body = moved_body(copy_request_body(event), "2031-04-03T18:00") | {"slug": "again"}
         copy = (await platform.organizer.post("/v1/events", json=body)).json()
         assert (len(copy["days"]), copy["starts_at"]) == (6, "2031-04-03T18:00")
         series = await platform.organizer.post(

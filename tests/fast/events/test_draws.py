@@ -9,7 +9,6 @@ address.
 import asyncio
 import csv
 import io
-from datetime import timedelta
 
 import pytest
 
@@ -18,7 +17,7 @@ from tests.support.platform import EVENT, POLL_S, running_platform, until
 from veltrix.domain import limits
 from veltrix.domain.draws import protocol
 from veltrix.encoding.public_facts import encode_public_fact
-from veltrix.events.copies import copy_request_body, shift_event
+from veltrix.events.copies import copy_request_body, moved_body
 from veltrix.ops.audit import audit
 from veltrix.ops.draw_audit import DrawAudit
 from veltrix.organizers.bulk import actions
@@ -244,7 +243,7 @@ async def test_copied_event_gets_a_new_secret_and_a_shifted_closing_time():
     async with running_platform() as platform:
         path = f"/v1/events/{await platform.open_event(draw=draw_body(platform))}"
         original = (await platform.organizer.get(path)).json()
-        body = shift_event(copy_request_body(original), timedelta(days=7)) | {"slug": "copy"}
+        body = moved_body(copy_request_body(original), "2032-04-03T18:00") | {"slug": "copy"}
         copy = (await platform.organizer.post("/v1/events", json=body)).json()
         assert copy["draw"]["commitment"] != original["draw"]["commitment"]
         assert copy["draw"]["closes_at"] > original["draw"]["closes_at"]

@@ -14,7 +14,8 @@ from tests.support.rescheduling import (
     PRICED_EVENT,
     EventClient,
     event_with_mail,
-    mail_text,
+    mails_after,
+    move_clock_to_utc,
     open_event_client,
     settle,
 )
@@ -22,24 +23,6 @@ from tests.support.slots import DAY_TICKETS, EVENING, EXAM, programme_item, slot
 
 NEXT_DAY_TIMES = {"starts_at": "2031-10-05T19:00", "ends_at": "2031-10-05T22:00"}
 SECOND_VISIT = [{"category": "std", "slot": "visit/2"}]
-
-
-async def move_clock_to_utc(moment):
-    wall_clock.move_to(moment, "UTC")
-    await settle()
-
-
-async def mails_after(harness, change):
-    """Await the change and return the text of its mails by recipient. Assert that nobody gets two."""
-    await settle()
-    earlier = len(harness.mailbox.sent)
-    assert earlier, "the orders were confirmed by mail"
-    await change
-    await settle()
-    mails = list(harness.mailbox.sent.values())[earlier:]
-    texts = {mail.recipient.partition("@")[0]: mail_text(mail) for mail in mails}
-    assert len(texts) == len(mails)
-    return texts
 
 
 async def test_event_repeated_after_rain_readmits_or_refunds_checked_in_guests():
@@ -253,8 +236,8 @@ async def test_preview_and_rescheduling_reject_the_same_requests():
                 assert response.is_client_error and "/starts_at" in response.text
         for response in await responses(NEXT_DAY_TIMES | {"ends_at": "2031-10-05T18:00"}):
             assert response.is_client_error and "/ends_at" in response.text
-        await move_clock_to_utc("2031-10-18T20:01")
-        late = await responses({"starts_at": "2031-11-01T19:00"})
+        await move_clock_to_utc("2032-01-02T20:01")
+        late = await responses({"starts_at": "2032-02-01T19:00"})
         for response in (*late, await platform.organizer.post(f"{event_client.path}/cancel")):
             assert response.status_code == 409 and "ended" in response.json()["type"]
 

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from tests.support.domain.partition import event_spec, partition_with_rules
+from tests.support.matrix.origins import non_default_value
 from tests.support.platform import EVENT, running_platform
 from veltrix.console.setup.event_patches import fields_of, patch_of
 from veltrix.domain.commands import CreateEvent
@@ -20,13 +21,6 @@ from veltrix.events.copies import copy_request_body
 from veltrix.schemas.events import EventIn
 
 every_setting = pytest.mark.parametrize("name", SETTINGS)
-
-
-def non_default_value(name):
-    setting = SETTINGS[name]
-    if setting.is_switch:
-        return not setting.default
-    return setting.most if setting.default == setting.least else setting.least
 
 
 @every_setting

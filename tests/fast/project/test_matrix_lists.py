@@ -13,6 +13,7 @@ from tests.support.matrix.axes import APPROVALS, DATE_CHANGES, DRAWS, FEATURES, 
 from tests.support.matrix.cells import cells_of
 from tests.support.matrix.exceptions import differences_of
 from tests.support.matrix.model import Model
+from tests.support.matrix.origins import PLAIN, SAMPLES
 from tests.support.paths import ROOT
 from veltrix.domain.commands import KINDS
 from veltrix.schemas.events import CategoryIn, EventIn
@@ -93,6 +94,19 @@ def test_every_setting_is_in_a_cell_or_declared_irrelevant():
     types = [ticket_type for event in events for ticket_type in event["categories"]]
     assert set(EventIn.__struct_fields__).difference(*events) == names_in(OTHER_EVENT_SETTINGS)
     assert set(CategoryIn.__struct_fields__).difference(*types) == names_in(OTHER_TYPE_SETTINGS)
+
+
+def test_every_setting_has_a_sample_for_the_origins():
+    """The remaining fields name an event, describe one change, or are set by the sale of a pass."""
+    events = [PLAIN | sample for sample in SAMPLES.values()]
+    types = [ticket_type for event in events for ticket_type in event["categories"]]
+    assert set(EventIn.__struct_fields__).difference(*events) == {
+        "slug",
+        "change_note",
+        "notify",
+        "full_refund_until",
+    }
+    assert set(CategoryIn.__struct_fields__).difference(*types) == {"card"}
 
 
 def test_the_sample_has_all_pairs():

@@ -38,7 +38,6 @@ EXEMPT = {
     "payments/bank/statements/own_accounts.py": (1, "a bank code and an account number"),
     "schemas/recurrence_input.py": (1, "ISO 8601 in the API"),
     "schemas/registration_requests.py": (1, "RFC 3339 in the API"),
-    "site/event/series_page.py": (1, "the month in a link"),
     "site/tickets/wallet_updates.py": (1, "the serial number of a pass"),
     "spreadsheets/answer_cells.py": (1, "a phone number that a spreadsheet wrote in scientific notation"),
     "spreadsheets/places.py": (1, "separates an exported day from its time"),

@@ -41,7 +41,7 @@ async def test_rebooking_moves_all_tickets_to_a_date_with_enough_capacity():
         body = order_body("Ada") | {"seats": [{"category": "std"}, {"category": "std", "attendee": friend}]}
         link = (await platform.register(events[0], body)).json()["link"]
         page = (await platform.public.get(f"/r/{link}/date")).text
-        assert re.findall(r'<option value="(evt_\w+)"', page) == events[2:]
+        assert re.findall(r"date=(evt_\w+)", page) == events[2:]
         moved = await submit_date_change(platform, link, events[3])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
@@ -274,7 +274,7 @@ async def test_rules_10_cancel_and_reissue_the_invoice_on_rebooking(monkeypatch)
 
 @pytest.mark.parametrize("terms", [{}, TRANSFER_PAYMENT, TRANSFER_PAYMENT | {"waitlist": None}])
 async def test_date_refused_as_full_can_be_chosen_once_a_seat_is_free(monkeypatch, terms):
-    monkeypatch.setattr(offers, "_has_room_for", lambda *_: True)  # simulate a stale page
+    monkeypatch.setattr(offers, "has_room_for", lambda *_: True)  # simulate a stale page
     async with running_platform() as platform:
         _, events = await create_rebookable_series(
             platform, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}

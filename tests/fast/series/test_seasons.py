@@ -118,7 +118,8 @@ async def test_cancelled_theatre_performance_is_rebooked_or_refunded():
             paths[name] = path
         assert (await platform.organizer.post(f"/v1/events/{evenings[3]}/cancel")).status_code == 200
         page = (await platform.public.get(f"/r/{links['Ada']}/date")).text
-        assert re.findall(r'<option value="(evt_\w+)"', page) == [*evenings[:3], evenings[4]]
+        page += (await platform.public.get(f"/r/{links['Ada']}/date?month=2031-11")).text
+        assert re.findall(r"date=(evt_\w+)", page) == [*evenings[:3], evenings[4]]
         moved = await submit_date_change(platform, links["Ada"], evenings[4])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]

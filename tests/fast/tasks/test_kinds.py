@@ -25,7 +25,7 @@ from tests.support.tasks.organization import (
 )
 from veltrix.tasks.kinds import TaskKind
 
-NEVER_NOTIFIED = {"practice", "test_account"}
+NEVER_NOTIFIED = {"postponed", "practice", "test_account"}
 """Tasks about test payments, which are listed but cause neither a webhook nor a mail."""
 NOT_MAILED = {"mail_not_set_up", "mail_failing", "mail_deferred"}
 """Tasks about mail delivery itself, which cause a webhook but no mail."""

@@ -154,6 +154,12 @@ async def event_cancelled(platform):
     return await platform.register(event)
 
 
+async def event_postponed(platform):
+    event = await platform.open_event()
+    await platform.organizer.post(f"/v1/events/{event}/postpone", json={})
+    return await post(platform.organizer, f"/v1/events/{event}/open")
+
+
 async def event_ended(platform):
     wall_clock.freeze()
     end = datetime.now(UTC) + timedelta(seconds=1)

@@ -96,7 +96,9 @@ async def days(walk):
     await walk.platform.register(walk.params["event"], slot_order_body("Ada", "entry/1", "roof/1"))
     await walk.read("listSlots", "listSlotBookings")
     await walk("cancelSlots", other={"slots": ["tour/2"]})
-    await walk.read("getRescheduleImpact")
+    await walk("activateCodes")
+    await walk.read("getRescheduleImpact", "getPostponeImpact")
+    await walk("postponeEvent", other={"notify": False})
     await walk("rescheduleEvent", other={"starts_at": "2031-10-12T19:00"})
 
 
@@ -290,7 +292,7 @@ async def series(walk):
     await walk.read("listDatesTogether", "listSeries", "getSeries", "listSeriesDates", "getSeriesMoney")
     await walk.read("exportSeries")
     await walk.read("getPublicSeries", "listPublicSeriesDates", organizer="acme")
-    await walk.read("previewLaterDates", query={"event": first_event})
+    await walk.read("previewLaterDates", "getSeriesRescheduleImpact", query={"event": first_event})
     await walk("cancelDatesTogether")
     await walk("returnDatesMoney")
     walk.params["event"] = first_event

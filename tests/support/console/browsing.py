@@ -15,6 +15,7 @@ from urllib.parse import urlencode
 import httpx
 import msgspec
 
+from tests.support.console.forms import form_of
 from tests.support.platform import FAST_SETTINGS, running_platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.console.common.sessions import Profile, SignIns
@@ -63,6 +64,12 @@ class Browser:
             self.confirmation = unescape(f"{question[1]} {question[2]} {self.confirmation}").strip()
             return text
         return self.page.text
+
+    async def confirm_translations(self) -> str:
+        """Answer the open review of translations: all are still correct."""
+        checkboxes = re.findall(r'name="(translation[^"]+confirmed)"', self.page.text)
+        assert checkboxes, self.page.text
+        return await self.send(form_of(self.page.text) | dict.fromkeys(checkboxes, "1"))
 
 
 def mails(platform) -> list[tuple[str, EmailMessage]]:

@@ -193,6 +193,8 @@ class Interlude:
     cancels_slot: bool = False
     postponed_by: timedelta = timedelta()
     """How much earlier the event is first scheduled, before it moves to the times that the model expects."""
+    awaits_date: bool = False
+    """Whether the event is postponed without a date before it moves."""
     only_with: tuple[str, ...] = ()
     not_with: tuple[str, ...] = ()
 
@@ -213,6 +215,7 @@ INTERLUDES = {
     ),
     "slot is cancelled": Interlude(cancels_slot=True, only_with=_SLOT_FEATURES),
     "event is postponed": Interlude(postponed_by=timedelta(days=8, hours=2)),
+    "event awaits a new date": Interlude(postponed_by=timedelta(days=1), awaits_date=True),
     "event is brought forward": Interlude(postponed_by=-timedelta(hours=1)),
     "price rises": Interlude(Sale(ticket_type={"price": {"amount_minor": 7200}})),
     "terms worsen": Interlude(Sale(event={"refund_steps": ({"hours": 24, "percent": 30},)})),

@@ -182,6 +182,8 @@ class Shop:
                 await self.client.request("PATCH", f"/v1/events/{event}", patch)
         if self._pending_shift:
             for event, start in zip(self.events, DAYS.values(), strict=False):
+                if self.cell.interlude.awaits_date:
+                    await self.post(f"/v1/events/{event}/postpone", {"full_refund": False})
                 body = {"starts_at": local_time(start), "full_refund": False}
                 await self.post(f"/v1/events/{event}/reschedule", body)
             self._pending_shift = timedelta()

@@ -12,11 +12,12 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
-from tests.support.season import series_steps, ticket_steps
+from tests.support.season import owed, series_steps, ticket_steps
 from tests.support.season.law import OWED_MAX_S, BrokenLaw
 from tests.support.season.owed import PASS_VISITS
 from tests.support.season.timekeeper import DAY_S, date_of, time_of
 from tests.support.season.world import Event, Sale, StepNotPossible
+from veltrix.events.copies import copy_request_body, moved_body
 
 Step = Callable[..., Awaitable[None]]
 
@@ -169,6 +170,35 @@ async def concert(sale: Sale, day: int, *, is_cancelled: bool = False) -> None:
 cancelled_concert = partial(concert, is_cancelled=True)
 
 
+async def set_new_date(sale: Sale) -> None:
+    if (status := (await sale.organizer.get(sale.event.path))["status"]) != "closed":
+        raise BrokenLaw(f"a postponed event is {status}")
+    sale.event.day = _today(sale) + 3
+    await sale.organizer.post(f"{sale.event.path}/reschedule", _times(sale.event.day))
+    await sale.owes(*(owed.mail(sale, order, "New time") for order in sale.orders))
+
+
+async def publish_copy(sale: Sale) -> None:
+    """Continue with a copy of the event, whose request is built as in the console."""
+    day, sale.slug, sale.orders = _today(sale) + 3, f"{sale.slug}-again", []
+    body = moved_body(copy_request_body(await sale.organizer.get(sale.event.path)), **_times(day))
+    await publish(sale, day, **body | {"slug": sale.slug})
+
+
+async def postponed_concert(sale: Sale, day: int) -> None:
+    """The concert gets its new date after the planned one, and is then copied."""
+    await play_step(sale, publish, day)
+    await _play_until(sale, day - 4, {ticket_steps.buy: 2, ticket_steps.sell_with_added_codes: 1})
+    await _play_at(sale, step_time(day - 3), ticket_steps.add_to_wallet)
+    await _play_at(sale, step_time(day - 2), ticket_steps.postpone)
+    await _play_at(sale, step_time(day + 1), ticket_steps.return_order)
+    await play_step(sale, set_new_date)
+    await _take_place(sale)
+    await _play_at(sale, step_time(sale.event.day + 1), publish_copy)
+    await play_step(sale, ticket_steps.sell_with_added_codes)
+    await _take_place(sale)
+
+
 async def course(sale: Sale, day: int) -> None:
     await play_step(sale, publish, day, "FREQ=WEEKLY;COUNT=5")
     await _play_until(sale, _today(sale) + 5, COURSE_SALES)
@@ -203,11 +233,13 @@ SEASON = (
     *(Entry("school", course, day, day + 35) for day in (0, 55, 110)),
     *(Entry("school", classes, day, day + 21) for day in (0, 110)),
     Entry("festival", festival, 55, 165),
+    Entry("venue", postponed_concert, 70, 110),
 )
 """180 days."""
 SHORT_SEASON = (
     Entry("venue", cancelled_concert, 0, 19),
     Entry("school", classes, 0, 7),
     Entry("festival", partial(festival, seats=4), 0, 17),
+    Entry("venue", postponed_concert, 1, 8),
 )
 """21 days."""

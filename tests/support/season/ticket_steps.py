@@ -221,6 +221,25 @@ async def send_message(sale: Sale) -> None:
     await sale.owes(*(owed.mail(sale, order, "How to find us", WORKING) for order in sale.orders))
 
 
+async def sell_with_added_codes(sale: Sale) -> None:
+    """Give the event single-use codes unless it has them, and buy with the first."""
+    batch = {"key": "members", "count": 5, "discount": {"percent": 50}}
+    await sale.organizer.request("PATCH", sale.event.path, {"code_batches": [batch]})
+    codes = (await sale.organizer.get(f"{sale.event.path}/code-batches/members"))["codes"]
+    earlier_orders = len(sale.orders)
+    await buy(sale, access_code=codes[0]["code"])
+    if any(order.paid_minor != PRICE_MINOR // 2 for order in sale.orders[earlier_orders:]):
+        raise BrokenLaw("a single-use code gave no discount")
+
+
+async def postpone(sale: Sale) -> None:
+    await sale.organizer.post(f"{sale.event.path}/postpone", {})
+    await sale.owes(
+        *(owed.mail(sale, order, "Postponed") for order in sale.orders),
+        *(debt for order in sale.orders for debt in owed.wallet_update(sale, order, starts_at="")),
+    )
+
+
 async def cancel_day(sale: Sale) -> None:
     days = sale.event.days
     day = sale.choose(days[1:])

@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
+from tests.support.clock import wall_clock
 from tests.support.conformance.notice_examples import LEASE_MS, attempt_result, enqueue_notices, notice
 from tests.support.draws import open_draw
 from tests.support.invitations import ADA, InvitingOrganizer
@@ -19,6 +20,7 @@ from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.payments.unpaid import UNPAID_LIMIT_EVENT, order
 from tests.support.platform import new_idempotency_key, order_body
+from tests.support.rescheduling import open_event_client, schedule_message, settle, store_inactive_codes
 from tests.support.restores import simulate_restore as take_precautions
 from tests.support.restores import simulate_restore_and_pause
 from tests.support.seats import THEATRE
@@ -112,6 +114,36 @@ async def missing_files(shop):
     (
         await platform.public.patch(f"/v1/registrations/{order['link']}", json={"seats": [seat]})
     ).raise_for_status()
+
+
+async def postponed(shop):
+    event = await open_event_client(shop.platform)
+    await event.call("POST", "/postpone", notify=True)
+    yield
+    await event.call("POST", "/reschedule", starts_at="2032-03-06T19:00")
+
+
+async def missed_messages(shop):
+    event = await open_event_client(shop.platform, **starting_in(shop, days=30))
+    message = await schedule_message(event, "Packing list", when="before_start", hours=240)
+    await event.call("POST", "/reschedule", starts_at=starting_in(shop, days=5)["starts_at"])
+    await settle()
+    yield
+    await event.call("PUT", f"/messages/{message['id']}", texts=message["texts"], send={"when": "now"})
+
+
+async def inactive_codes(shop):
+    event = await shop.platform.open_event()
+    await store_inactive_codes(shop.platform, event, code_batches=[{"key": "guests", "count": 5}])
+    yield
+    await _send(shop, "POST", f"/v1/events/{event}/activate-codes")
+
+
+async def repaired_codes(shop):
+    batch = {"key": "members", "count": 5, "discount": {"percent": 20}}
+    await store_inactive_codes(shop.platform, await shop.platform.open_event(), code_batches=[batch])
+    yield
+    wall_clock.advance(limits.CODE_REPAIR_SHOWN_MS)
 
 
 async def uploads_full(shop):

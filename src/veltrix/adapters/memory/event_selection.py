@@ -50,7 +50,7 @@ def _matches(event: Event, query: EventQuery) -> bool:
         and (query.ids is None or event.id in query.ids)
         and event.id not in query.excluded_ids
         and (query.starts_before_ms is None or spec.starts_ms() < query.starts_before_ms)
-        and (query.ends_after_ms is None or spec.ends_ms() > query.ends_after_ms)
+        and (query.ends_after_ms is None or spec.effective_end_ms() > query.ends_after_ms)
         and (query.having is None or bool(_TRAITS[query.having](spec)))
         and (query.answers_due_ms is None or _are_answers_due(event, *query.answers_due_ms))
     )
@@ -60,5 +60,5 @@ def _are_answers_due(event: Event, from_ms: int, until_ms: int) -> bool:
     days = event.spec.answers_kept_days
     return (
         days is not None
-        and from_ms <= max(event.spec.ends_ms() + days * limits.DAY_MS, event.changed_ms) <= until_ms
+        and from_ms <= max(event.spec.effective_end_ms() + days * limits.DAY_MS, event.changed_ms) <= until_ms
     )

@@ -188,7 +188,7 @@ class MemoryLedger(MemoryQueries):
                 continue
             event = tables.events[registration.event].event
             hold_number = registration.hold_number
-            event_end_ms = event.spec.ends_ms()
+            event_end_ms = event.spec.effective_end_ms()
             if deadline < before_ms and ends_ms <= now_ms:
                 deadlines.append(DueItem(event.organizer, event.id, registration_id, hold_number, deadline))
             elif (
@@ -199,7 +199,7 @@ class MemoryLedger(MemoryQueries):
                 )
         for row in tables.events.values():
             event = row.event
-            ends_ms = row.event.spec.ends_ms()
+            ends_ms = row.event.spec.effective_end_ms()
             if tables.event_partition[event.id] != partition:
                 continue
             if event.status in _ACTIVE_EVENT_STATUSES and ends_ms < before_ms:

@@ -54,7 +54,8 @@ class MemoryQueries:
         self._check_open()
         events = (row.event for row in self._tables.events.values() if row.event.status is EventStatus.OPEN)
         return [
-            event.id for event in sorted(events, key=lambda event: (event.spec.ends_ms(), event.id))[:limit]
+            event.id
+            for event in sorted(events, key=lambda event: (event.spec.effective_end_ms(), event.id))[:limit]
         ]
 
     async def pending_draws(self) -> list[Event]:
@@ -340,7 +341,7 @@ def _event_row(partition: int, row: EventRow) -> tuple[object, ...]:
         event.hash_key,
         event.created_ms,
         event.changed_ms,
-        event.spec.ends_ms(),
+        event.spec.effective_end_ms(),
         encode_stored_spec(event),
         row.next_seat,
         _canonical_encoder.encode(row.code_uses),

@@ -71,7 +71,7 @@ def event_row(event: Event) -> tuple[Any, ...]:
         event.hash_key,
         event.created_ms,
         event.changed_ms,
-        spec.ends_ms(),
+        spec.effective_end_ms(),
         spec.one_per_email,
         spec.last_start_ms(),
         event.remind_ms(),

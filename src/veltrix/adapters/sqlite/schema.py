@@ -121,7 +121,7 @@ def event_row(partition: int, event: Event) -> tuple[Any, ...]:
         event.hash_key,
         event.created_ms,
         event.changed_ms,
-        event.spec.ends_ms(),
+        event.spec.effective_end_ms(),
         event.spec.last_start_ms(),
         event.remind_ms(),
         event.reminded_ms,

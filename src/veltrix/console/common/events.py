@@ -14,6 +14,9 @@ import msgspec
 from veltrix.console.common.pages import Visitor
 from veltrix.domain.events.event import Text
 from veltrix.domain.events.questions import YES_OR_NO
+from veltrix.domain.rescheduling import has_just_ended
+from veltrix.domain.rules_versions import Fix
+from veltrix.events.operations import has_ended_finally
 from veltrix.payments.online.accounts import AccountOut
 from veltrix.registrations.lists import RegistrationPage
 from veltrix.registrations.summaries import EventSummary
@@ -35,7 +38,17 @@ async def read_event(visitor: Visitor) -> EventOut:
     reader = visitor.console.series_reader
     if series and not (visitor.api.sees(series) and await reader.exists(event.organizer, series)):
         event.series = None
+    visitor.navigation.may_revive = event.status == "ended" and await _may_revive(visitor, event.id)
     return event
+
+
+async def _may_revive(visitor: Visitor, event_id: str) -> bool:
+    console, now_ms = visitor.console, visitor.fmt.now_ms
+    view = await console.queries.event(event_id)
+    if view is None or await has_ended_finally(console.queries, view.event, now_ms):
+        return False
+    fix = Fix.RESCHEDULING if has_just_ended(view.event, now_ms, is_unattended=False) else Fix.POSTPONEMENT
+    return await console.has_rules(event_id, fix.since)
 
 
 def event_json(event: EventOut) -> dict[str, Any]:

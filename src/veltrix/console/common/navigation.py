@@ -18,7 +18,6 @@ from veltrix.console.common.api import SCOPES_BY_ROLE
 from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, WholeSeries
-from veltrix.domain import limits
 from veltrix.domain.events.event import Text
 from veltrix.formatting.formatter import Formatter
 from veltrix.kit.parts import Badge, Link, Notice, Tone
@@ -27,7 +26,6 @@ from veltrix.ports.members import Member, Role
 from veltrix.ports.notification.accounts import MailState
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.payment_methods import TextOut
-from veltrix.schemas.registration_requests import parse_instant
 from veltrix.series.slugs import series_path
 from veltrix.texts import texts
 
@@ -128,6 +126,8 @@ class Navigation:
 
     def __init__(self, member: Member, path: str, fmt: Formatter) -> None:
         self._member = member
+        self.may_revive = False
+        """Whether the page's event has ended, but can still be rescheduled or cancelled."""
         self._fmt = fmt
         self._text = texts(fmt.language, "console")
         self._may_write = Scope.WRITE in SCOPES_BY_ROLE[member.role]
@@ -322,7 +322,10 @@ class Navigation:
             return None
         if event.status == "draft":
             opening = Link(self._text["event"][label], f"{base_path}/opening", icon="check", dialog=True)
-            return opening if self._page else None  # the overview has this button in its checklist
+            return None if self._page in ("", "opening") else opening  # their checklists have this button
+        if event.postponed_at:
+            set_date = self._text["tasks"]["postponed"]["link"]
+            return Link(set_date, f"{base_path}/settings/time?from=overview", icon="calendar", dialog=True)
         return Link(self._text["event"][label], base_path, icon="check", dialog=True, action="open")
 
     def _event_menu(self, event: EventOut, base_path: str) -> Iterator[Link]:
@@ -362,9 +365,7 @@ class Navigation:
         if status in _FINISHED_STATUSES:
             action = "restore" if event.archived else "archive"
             yield Link(labels[action], base_path, icon="document", action=action)
-            # An event that has ended can still be rescheduled or cancelled until this time.
-            reschedule_deadline_ms = (parse_instant(event.end_time) or 0) + limits.RESCHEDULE_AFTER_END_MS
-            if status == "cancelled" or reschedule_deadline_ms <= self._fmt.now_ms:
+            if not self.may_revive:
                 return
         if status == "draft":
             yield Link(labels["delete"], base_path, icon="trash", dialog=True, action="delete", danger=True)

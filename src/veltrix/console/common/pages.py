@@ -45,6 +45,7 @@ from veltrix.ports.members import Member
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore
+from veltrix.records.store import RecordStore
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.updates import running_update
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS
@@ -327,7 +328,7 @@ def open_page(method: str, path: str, name: str, open_to: Audience) -> Operation
 class ConsolePages:
     """Renders pages, serves their assets, and holds the services that all page handlers share."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913, PLR0917 - the services that all pages share
         self,
         ports: Ports,
         settings: LiveSettings,
@@ -339,6 +340,7 @@ class ConsolePages:
         mail_states: MailStates,
         jobs: JobRunner,
         has_rules: Callable[[str, int], Awaitable[bool]],
+        outdated_translations: RecordStore[str],
     ) -> None:
         """Create the renderer.
 
@@ -346,6 +348,7 @@ class ConsolePages:
         version of the business rules, which may not yet be so during an upgrade.
         """
         self.has_rules = has_rules
+        self.outdated_translations = outdated_translations
         self.settings = settings
         self.clock = ports.clock
         self.random_bytes = random_bytes

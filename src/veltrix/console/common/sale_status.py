@@ -32,7 +32,7 @@ class Occupancy(NamedTuple):
 def sale_of(event: EventOut, now_ms: int) -> Sale:
     """Return the state of the event's sale at `now_ms`."""
     if event.status != "open":
-        return Sale(event.status)
+        return Sale("postponed" if event.postponed_at else event.status)
     # The sale is open when both a sale window of the event and the sale period of a ticket type are open.
     windows, tickets = _periods(event.windows), _periods(_tickets(event))
     times = {now_ms, *(opens for opens, _ in (*windows, *tickets) if opens > now_ms)}

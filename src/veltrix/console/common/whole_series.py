@@ -137,7 +137,7 @@ class SeriesAsEventApi(MemberApi):
         super().__init__(router, member, request)
         self._brandings = brandings
         self._whole_series = whole_series
-        self._model = model
+        self.model = model
         self._alias_path = f"/v1/events/{whole_series.series.id}"
 
     async def _json(
@@ -176,14 +176,14 @@ class SeriesAsEventApi(MemberApi):
         """Send a request, redirecting those about the series to the model's event."""
         if method != "GET" and path.startswith(self._alias_path) and path != f"{self._alias_path}/branding":
             raise Problem("not_found")  # it would change only one occurrence
-        path = path.replace(self._alias_path, f"/v1/events/{self._model.id}")
+        path = path.replace(self._alias_path, f"/v1/events/{self.model.id}")
         return await super().send(method, path, body, key=key, query=query, headers=headers)
 
     async def _change_all(self, patch: dict[str, Any], key: str, version: str | None) -> None:
-        """Patch all occurrences, except those in which the patched fields were edited individually."""
+        """Patch all occurrences. Values that were edited individually stay."""
         if version not in (None, f'"{(await self.read(EventOut, self._alias_path)).version}"'):
             raise Problem("precondition_failed")
-        body = {"event": self._model.id, "patch": patch, "merge": True}
+        body = {"event": self.model.id, "patch": patch, "merge": True}
         await self.post(f"{self._whole_series.api_path}/changes", body, key=key)
 
     async def _totals(self) -> dict[str, Any]:
@@ -208,9 +208,9 @@ class SeriesAsEventApi(MemberApi):
 
     async def _share_branding(self) -> None:
         """Move the branding that was just saved for the model to the series."""
-        organizer = self._model.organizer
+        organizer = self.model.organizer
         series_id = self._whole_series.series.id
         await self._brandings.save(
-            organizer, series_id, await self._brandings.stored(organizer, self._model.id)
+            organizer, series_id, await self._brandings.stored(organizer, self.model.id)
         )
-        await self._brandings.save(organizer, self._model.id, StoredBranding(same_as=series_id))
+        await self._brandings.save(organizer, self.model.id, StoredBranding(same_as=series_id))

@@ -17,8 +17,9 @@ from typing import Any, Final, NamedTuple
 from dateutil.rrule import rrulestr
 
 from veltrix.console.common.pages import Fields
+from veltrix.console.common.text_edits import edited_text
 from veltrix.console.setup.event_presets import standard_text
-from veltrix.console.tickets.form_values import Row, edited_text
+from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.hall_edits import hall_errors_at, parse_bounded_count, with_rows
 from veltrix.console.tickets.slot_forms import parse_row_titles
 from veltrix.domain import limits

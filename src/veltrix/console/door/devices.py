@@ -127,7 +127,7 @@ class Devices:
     def cookie(self, event: str, secret: str, until_ms: int) -> tuple[bytes, bytes]:
         """Return the Set-Cookie header that stores a device's secret for an event."""
         # The cookie outlives the device's access, because rescheduling the event can extend that access.
-        seconds = max(0, until_ms + limits.RESCHEDULE_AFTER_END_MS - self._console.clock.now_ms()) // 1000
+        seconds = max(0, until_ms + limits.RESCHEDULE_UNATTENDED_MS - self._console.clock.now_ms()) // 1000
         secure = "; Secure" if self._console.settings.current.base_url.startswith("https://") else ""
         text = f"{_cookie_name(event)}={secret}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
         return b"set-cookie", text.encode()

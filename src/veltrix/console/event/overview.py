@@ -41,7 +41,6 @@ from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, c
 from veltrix.console.event.tasks import event_task_lines
 from veltrix.console.people.invitations import read_invitations
 from veltrix.domain import limits
-from veltrix.domain.rescheduling import has_just_ended
 from veltrix.domain.rules_versions import Fix
 from veltrix.formatting.name_matching import fold_name
 from veltrix.invitations.schemas import InvitationPage
@@ -124,7 +123,7 @@ class OverviewPages:
                 # Payments and ticket lotteries need setup, which that page checks first.
                 return visitor.redirect(f"/console/events/{event_id}/opening")
             if action == "cancel":
-                if current_event.status == "ended" and not await self._can_cancel_ended(event_id):
+                if current_event.status == "ended" and not visitor.navigation.may_revive:
                     return await self._overview(visitor, Problem("event_ended"))
                 return await _ask_to_cancel(visitor, current_event, fields, self.console.clock.now_ms())
             return ask_confirmation(
@@ -152,13 +151,6 @@ class OverviewPages:
             job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event_id}/actions", body, key=key)
             return visitor.redirect(f"/console/events/{event_id}/jobs/{job.id}", success_key)
         return visitor.redirect(f"/console/events/{event_id}", success_key)
-
-    async def _can_cancel_ended(self, event_id: str) -> bool:
-        """Whether the event ended recently, and its version of the business rules allows cancelling it."""
-        event = (await self._event_cache.latest(event_id)).event
-        return has_just_ended(event, self.console.clock.now_ms()) and await self.console.has_rules(
-            event_id, Fix.RESCHEDULING.since
-        )
 
     async def _archive(self, visitor: Visitor, fields: Fields, action: str) -> HttpResponse:
         """Put an event that is over into the archive, or take it out."""
@@ -300,10 +292,7 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     people += invited.none - invited.unsent  # invitees who were mailed and have not replied
     impact = await visitor.api.read(CancellationImpact, f"{path}/cancellation-impact")
     words = visitor.text["questions"]["choices"]
-    note = await mail_forecast(visitor, event.time_zone, people, bulk=False)
-    if impact.paid_elsewhere:
-        amount = visitor.fmt.money(impact.elsewhere_minor, event.categories[0].price.currency)
-        note = f"{words['paid_elsewhere'].format(count=impact.paid_elsewhere, money=amount)} {note}".strip()
+    note = await _cancellation_note(visitor, event, impact, people)
     if payment_totals is not None and impact.written_off_minor:  # chargeback debts that are dropped
         amount = visitor.fmt.money(impact.written_off_minor, payment_totals.currency)
         note = f"{words['written_off'].format(money=amount)} {note}".strip()
@@ -351,6 +340,17 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     return ask_confirmation(
         visitor, event, fields, question, people, str(payers), money, choice, note=note, options=options
     )
+
+
+async def _cancellation_note(
+    visitor: Visitor, event: EventOut, impact: CancellationImpact, people: int
+) -> str:
+    notes = [visitor.text["reschedule"]["may_have_happened"]] if event.status == "ended" else []
+    if impact.paid_elsewhere:
+        amount = visitor.fmt.money(impact.elsewhere_minor, event.categories[0].price.currency)
+        words = visitor.text["questions"]["choices"]
+        notes.append(words["paid_elsewhere"].format(count=impact.paid_elsewhere, money=amount))
+    return " ".join([*notes, await mail_forecast(visitor, event.time_zone, people, bulk=False)]).strip()
 
 
 def _is_full_refund_promised(event: EventOut, now_ms: int) -> bool:

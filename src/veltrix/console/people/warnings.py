@@ -323,7 +323,7 @@ class _MoneyAlerts:
         """Whether the amount due is expected by now. Payment at the door counts only after the event."""
         balance = self._balance
         if balance.method == "at_door":
-            return (
+            return not self._order.event.postponed_at and (
                 datetime.fromisoformat(self._order.event.end_time).timestamp() * 1000
                 <= self._visitor.fmt.now_ms
             )

@@ -2,31 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-import msgspec
-
+from veltrix.console.common.api import key_of
 from veltrix.console.common.events import event_json, read_event
 from veltrix.console.common.forms import slugify
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.console.common.text_edits import edited_text, review_translations
 from veltrix.console.setup.new_event import create, parse_start_and_end, validate_basics
-from veltrix.console.setup.question_rows import edited_text
 from veltrix.domain import limits
+from veltrix.domain.events.event import Day
+from veltrix.domain.rescheduling import time_between
+from veltrix.domain.validation.event import check_period
 from veltrix.events.copies import (
     copy_request_body,
-    copy_scheduled_messages,
-    instant_shifter,
-    shift_event,
-    shift_instants,
+    moved_body,
+    without_cancellations,
 )
 from veltrix.formatting.time_parsing import typed_instant
-from veltrix.messaging.message_schemas import MessagePage
 from veltrix.organizers.branding import BrandingIn, BrandingOut
+from veltrix.organizers.bulk.rescheduling import raise_first_fault
+from veltrix.organizers.record_copies import RecordCopier
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
-from veltrix.web.problems import Problem, invalid_body
+from veltrix.web.form_merging import merge_patch
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
 _YEAR: Final = timedelta(weeks=52)
@@ -34,15 +36,15 @@ _YEAR: Final = timedelta(weeks=52)
 
 
 class CopyPages:
-    def __init__(self, console: ConsolePages) -> None:
+    def __init__(self, console: ConsolePages, copier: RecordCopier) -> None:
+        self._copier = copier
         self.console = console
 
     @console_page("GET", "/events/{event}/copy", "newCopy", Scope.WRITE)
     async def form(self, visitor: Visitor) -> HttpResponse:
         """Show the copy form with the event's dates, moved to a later year if the event is over."""
         event = await read_event(visitor)
-        starts, ends = next_times(event.starts_at, event.ends_at, self.console.clock.now_ms())
-        times = {"begins": f"{starts:%Y-%m-%dT%H:%M}", "ends": f"{ends:%Y-%m-%dT%H:%M}"}
+        times = _suggested_times(event, visitor.fmt.now_ms)
         return await self._page(
             visitor, event, times | {"title": event.title.values[event.title.default], "messages": "1"}
         )
@@ -51,43 +53,54 @@ class CopyPages:
     async def copy(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create a draft like this event, and show its checklist."""
         event = await read_event(visitor)
+        if fields.get("ends") == _suggested_times(event, visitor.fmt.now_ms)["ends"]:  # keep the length
+            with suppress(ValueError, OverflowError):
+                ends = datetime.fromisoformat(fields.get("begins", "")) + time_between(
+                    event.starts_at, event.ends_at
+                )
+                fields["ends"] = f"{ends:%Y-%m-%dT%H:%M}"
         if faults := validate_basics(fields, visitor.text["new_event"]):
             return await self._page(visitor, event, fields, invalid_body(), faults)
         key = fields.get("key", "")
         try:
-            copy_id = await create(visitor, copy_of(event, fields), key)
+            body = copy_of(event, fields)
+            if review := await review_translations(visitor, event, fields, body):
+                return review
+            body["title"] = merge_patch({}, body["title"])  # omits the removed translations
+            copy_id = await create(visitor, body, key)
         except Problem as problem:
-            names = {"starts_at": "begins", "ends_at": "ends", "days": "begins", "draw": "draw_closes"}
+            names = {"title": "title", "ends_at": "ends", "access_codes": "codes", "draw": "draw_closes"}
             errors = {pointer.split("/")[1]: text for pointer, text in visitor.faults(problem).items()}
-            faults = {names.get(name, name): text for name, text in errors.items()}
+            faults = {names.get(name, "begins"): text for name, text in errors.items()}
             return await self._page(visitor, event, fields, problem, faults)
         branding = await visitor.api.read(BrandingOut, f"/v1/events/{event.id}/branding")
         if overrides := {
             name: text for name in BrandingIn.__struct_fields__ if (text := getattr(branding, name))
         }:
             await visitor.api.put(f"/v1/events/{copy_id}/branding", overrides)
-        if fields.get("messages"):
-            shift = _time_shifter(event, fields)
-            for number, message in enumerate(copy_scheduled_messages(await _messages(visitor, event), shift)):
-                await visitor.api.post(
-                    f"/v1/events/{copy_id}/messages", message, key=f"{key}/message/{number}"
-                )
+        await self._copier.copy(
+            key_of(visitor.member), event.id, copy_id, with_messages=bool(fields.get("messages"))
+        )
         return visitor.redirect(f"/console/events/{copy_id}", "copied")
 
-    @staticmethod
     async def _page(
+        self,
         visitor: Visitor,
         event: EventOut,
         fields: Fields,
         problem: Problem | None = None,
         faults: dict[str, str] | None = None,
     ) -> HttpResponse:
-        # Only the number of messages is needed, so `str` leaves their times unchanged.
-        planned = copy_scheduled_messages(await _messages(visitor, event), str)
+        planned = await self._copier.planned_messages(event.id)
         return visitor.page(
             "copy.html", problem, event=event, fields=fields, faults=faults or {}, planned=len(planned),
             unreadable_codes=[code for code in event.access_codes or () if not code.code],
         )  # fmt: skip
+
+
+def _suggested_times(event: EventOut, now_ms: int) -> Fields:
+    starts, ends = next_times((event.days[0] if event.days else event).starts_at, event.ends_at, now_ms)
+    return {"begins": f"{starts:%Y-%m-%dT%H:%M}", "ends": f"{ends:%Y-%m-%dT%H:%M}"}
 
 
 def next_times(starts_at: str, ends_at: str, now_ms: int) -> tuple[datetime, datetime]:
@@ -102,32 +115,26 @@ def next_times(starts_at: str, ends_at: str, now_ms: int) -> tuple[datetime, dat
 
 
 def copy_of(event: EventOut, fields: Fields) -> dict[str, Any]:
-    """Build the request body for the copy.
+    """Build the request body for the copy. Raises `Problem`.
 
     An access code whose text cannot be read back from the API is omitted, unless the member retyped it in the
     form.
     """
     codes = {code.id: fields.get(f"code.{code.id}", "") for code in event.access_codes or ()}
     original = event_json(event)
-    body: dict[str, Any] = shift_instants(copy_request_body(original, codes), _time_shifter(event, fields))
-    title = edited_text(original["title"], fields["title"], original)
+    body = copy_request_body(without_cancellations(original), codes)
+    times = parse_start_and_end(fields)
+    if not event.days:
+        raise_first_fault(check_period("", Day("", times["starts_at"], times["ends_at"]), event.time_zone))
+    try:
+        body = moved_body(body, times["starts_at"], None if event.days else times["ends_at"])
+    except (ValueError, OverflowError, TypeError):
+        raise invalid_body(
+            FieldFault("/starts_at", "time_out_of_range", {"given": fields["begins"]})
+        ) from None
+    title = edited_text(original["title"], fields["title"], original["title"]["default"])
     has_same_title = fields["title"].strip() == event.title.values[event.title.default]
     slug = event.slug if has_same_title else slugify(fields["title"]) or "event"
-    times: dict[str, Any] = parse_start_and_end(fields)
-    if body.get("days"):
-        delta = datetime.fromisoformat(fields["begins"]) - datetime.fromisoformat(event.starts_at)
-        times = shift_event({"days": body["days"], "time_zone": body["time_zone"]}, delta)
     if body.get("draw") and (closes_at := typed_instant(fields.get("draw_closes", ""), event.time_zone)):
         body["draw"]["closes_at"] = closes_at
-    return body | {"title": title, "slug": slug, **times}
-
-
-def _time_shifter(event: EventOut, fields: Fields) -> Callable[[str], str]:
-    """Return a function that shifts times by as many days as the event moves, keeping the local hour."""
-    begins = datetime.fromisoformat(fields["begins"]).date()
-    return instant_shifter(event.time_zone, begins - datetime.fromisoformat(event.starts_at).date())
-
-
-async def _messages(visitor: Visitor, event: EventOut) -> list[dict[str, Any]]:
-    page = await visitor.api.read(MessagePage, f"/v1/events/{event.id}/messages", limit=200)
-    return [msgspec.to_builtins(message) for message in page.items]
+    return body | {"title": title, "slug": slug}

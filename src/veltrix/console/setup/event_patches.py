@@ -15,9 +15,10 @@ from zoneinfo import ZoneInfo
 
 from veltrix.console.common.forms import refund_step_fields, refund_steps
 from veltrix.console.common.pages import Fields
+from veltrix.console.common.text_edits import edited_text
 from veltrix.console.setup import programme_rows, question_rows
 from veltrix.console.setup.new_event import PAYMENT_METHOD_FIELDS, parse_start_and_end
-from veltrix.console.setup.question_rows import default_text, edited_text
+from veltrix.console.setup.question_rows import default_text
 from veltrix.domain import limits
 from veltrix.domain.events.event import SETTINGS
 from veltrix.domain.events.settings import Setting
@@ -137,11 +138,9 @@ def _parse_all(fields: Fields, event: _EventJson) -> Patch:
 def _parse_details(fields: Fields, event: _EventJson) -> Patch:
     """Parse the title, description, times, venue and languages."""
     names = ("title", "description", "venue")
-    texts = {name: edited_text(event[name], fields.get(name, ""), event) for name in names}
-    for name, text in texts.items():
-        # A merge patch keeps omitted keys, so dropped translations must be sent as null.
-        if text and event[name]:
-            text["values"] = dict.fromkeys(event[name]["values"]) | text["values"]
+    texts = {
+        name: edited_text(event[name], fields.get(name, ""), event["title"]["default"]) for name in names
+    }
     body = texts | {"time_zone": fields.get("time_zone", ""), **_parse_times(fields, event)}
     body["join_url"] = fields.get("join_url", "").strip() or None
     body["languages"] = [language for language in LANGUAGES if fields.get(f"language.{language}")]

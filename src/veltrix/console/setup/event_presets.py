@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from veltrix.domain.money.currencies import MINOR_DIGITS
@@ -101,32 +100,6 @@ def early_bird_end(begins: datetime, now: datetime) -> datetime | None:
     """Return the end of the early price; None if the event is too soon for one."""
     end = (begins - _EARLY_BIRD_LEAD).replace(hour=0, minute=0)
     return end if end - now >= _EARLY_BIRD_MIN_PERIOD else None
-
-
-def kept_translations(before: Mapping[str, Any], text: str) -> dict[str, str]:
-    """Return the translations to keep when a text's default language is set to `text`.
-
-    If the text changes, preset translations are dropped, because they no longer match it.
-    """
-    default_language = before["default"]
-    others = {
-        language: translation
-        for language, translation in before["values"].items()
-        if language != default_language
-    }
-    if text == before["values"][default_language]:
-        return others
-    return {
-        language: translation
-        for language, translation in others.items()
-        if translation not in _preset_texts(language)
-    }
-
-
-@lru_cache
-def _preset_texts(language: str) -> frozenset[str]:
-    words = texts(language, "console")
-    return frozenset((*words["event_tickets"].values(), *words["event_questions"].values()))
 
 
 def _build_ticket_types(

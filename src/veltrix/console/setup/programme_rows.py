@@ -11,7 +11,8 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from veltrix.console.common.pages import Fields
-from veltrix.console.setup.question_rows import default_text, edited_text
+from veltrix.console.common.text_edits import edited_text
+from veltrix.console.setup.question_rows import default_text
 from veltrix.domain.slots.timetable import MORNING
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.web.form_merging import field_hashes
@@ -47,8 +48,11 @@ def parse_programme(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str,
         rows[row] = {
             **stored_item,
             "time": submitted["time"],
-            "title": edited_text(stored_item.get("title"), submitted["title"], event) or "",
-            "details": edited_text(stored_item.get("details"), submitted["details"], event),
+            "title": edited_text(stored_item.get("title"), submitted["title"], event["title"]["default"])
+            or "",
+            "details": edited_text(
+                stored_item.get("details"), submitted["details"], event["title"]["default"]
+            ),
             "day": whole_number(day) or 1,
         }
         if submitted["time"] != stored_item.get("time"):

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import Fields
-from veltrix.console.setup.event_presets import kept_translations
+from veltrix.console.common.text_edits import edited_text
 from veltrix.domain.events.event import QuestionKind
 from veltrix.formatting.number_parsing import (
     ParseFailure,
@@ -104,7 +104,7 @@ def parse_questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str,
         question = (
             (existing or {"key": unique_key(slugify(label) or "question", used_keys)})
             | {
-                "label": edited_text(existing and existing["label"], label, event),
+                "label": edited_text(existing and existing["label"], label, event["title"]["default"]),
                 "kind": kind,
                 "required": bool(fields.get(f"q{row}.required")),
                 "scope": "seat" if fields.get(f"q{row}.each") else "registration",
@@ -134,7 +134,7 @@ def _parse_options(
         if text and name.startswith("ticket.")
     ]
     return {
-        "help": edited_text(existing.get("help"), row_fields.get("help", ""), event),
+        "help": edited_text(existing.get("help"), row_fields.get("help", ""), event["title"]["default"]),
         "categories": ticket_type_keys if row_fields.get("each") else [],
         "only_if": {"question": condition_question, "answers": condition_answers.split()}
         if condition_question
@@ -166,21 +166,6 @@ def default_text(text: Mapping[str, Any] | None) -> str:
     return "" if text is None else str(text["values"][text["default"]])
 
 
-def edited_text(before: Mapping[str, Any] | None, text: str, event: Mapping[str, Any]) -> Any:
-    """Apply an edit to a translatable text, keeping custom translations.
-
-    New texts use the event's language.
-    """
-    text = text.strip().replace("\r\n", "\n")
-    if not text:
-        return None
-    default_language = event["title"]["default"] if before is None else before["default"]
-    return {
-        "default": default_language,
-        "values": ({} if before is None else kept_translations(before, text)) | {default_language: text},
-    }
-
-
 def _sort_position(fields: Fields, row: int) -> int:
     position = whole_number(fields.get(f"q{row}.place", ""))
     return row if position is None else position
@@ -198,7 +183,7 @@ def _parse_choices(
     # Choices that were removed earlier get their old key back if their text is entered again.
     removed = question["former_choices"] if question else {}
     choices = {
-        key: edited_text(text, fields.get(f"{prefix}.{key}", default_text(text)), event)
+        key: edited_text(text, fields.get(f"{prefix}.{key}", default_text(text)), event["title"]["default"])
         for key, text in existing.items()
         if fields.get(f"{prefix}.{key}", default_text(text)).strip()
     }
@@ -209,6 +194,6 @@ def _parse_choices(
             key = removed_key_by_text.get(line) or unique_key(
                 slugify(line) or "choice", {*existing, *removed, *choices}
             )
-            choices[key] = removed.get(key) or edited_text(None, line, event)
+            choices[key] = removed.get(key) or edited_text(None, line, event["title"]["default"])
             texts.add(line)
     return choices

@@ -1,23 +1,49 @@
-"""Reschedules an event from the settings dialog, after showing the consequences.
+"""Reschedules or postpones an event, after showing the consequences.
 
 A form that the user has already confirmed contains the field `sure`.
 """
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any
 
-from veltrix.console.common.confirmation import unanswered_invitations
-from veltrix.console.common.events import event_json
+from veltrix.console.common.confirmation import has_confirmed, unanswered_invitations
+from veltrix.console.common.events import read_event
 from veltrix.console.common.mail_forecast import mail_forecast
-from veltrix.console.common.pages import Fields, Visitor
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.console.common.whole_series import SeriesAsEventApi
 from veltrix.domain import limits
+from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.rescheduling import RescheduleImpact
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_TIME_DEPENDENT_FIELDS: Final = ("programme", "windows", "categories", "check_in_lists")
+
+class PostponePages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/postpone", "askToPostpone", Scope.WRITE)
+    async def question(self, visitor: Visitor) -> HttpResponse:
+        event = await read_event(visitor)
+        impact = await visitor.api.read(RescheduleImpact, f"/v1/events/{event.id}/postpone-impact")
+        return await _confirmation(visitor, event, {"key": visitor.new_key()}, impact)
+
+    @console_form("/events/{event}/postpone", "postpone", Scope.WRITE)
+    async def postpone(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        if not has_confirmed(fields):
+            return visitor.redirect(f"/console/events/{visitor.event_id}/postpone")
+        path = f"/v1/events/{visitor.event_id}/postpone"
+        await visitor.api.post(path, _announcement(fields), key=fields.get("key", ""))
+        return visitor.redirect(f"/console/events/{visitor.event_id}", "saved")
+
+
+def _series_and_source(visitor: Visitor, event: EventOut, fields: Fields) -> tuple[str | None, str]:
+    """Return the series, if its later occurrences move too, and the first event that moves."""
+    if isinstance(visitor.api, SeriesAsEventApi):
+        return event.id, visitor.api.model.id
+    return event.series if fields.get("later_dates") else None, event.id
 
 
 def _new_times(event: EventOut, patch: dict[str, Any]) -> dict[str, Any]:
@@ -26,17 +52,22 @@ def _new_times(event: EventOut, patch: dict[str, Any]) -> dict[str, Any]:
     return {"starts_at": patch.get("starts_at", event.starts_at), "ends_at": ends_at}
 
 
-async def read_impact(visitor: Visitor, event: EventOut, patch: dict[str, Any]) -> RescheduleImpact | None:
+async def read_impact(
+    visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any]
+) -> RescheduleImpact | None:
     """Ask the API what the new times would affect. Raises `Problem`.
 
     Return None if the patch is not purely a change of times, or if rescheduling is unavailable during an
     upgrade.
     """
-    if not patch or patch.keys() - {"starts_at", "ends_at"} or not all(patch.values()):
+    resumes = event.postponed_at and "begins" in fields  # perhaps on the old date after all
+    if not (patch or resumes) or patch.keys() - {"starts_at", "ends_at"} or not all(patch.values()):
         return None
+    series, source = _series_and_source(visitor, event, fields)
+    path = f"/v1/series/{series}" if series else f"/v1/events/{source}"
     try:
         return await visitor.api.read(
-            RescheduleImpact, f"/v1/events/{event.id}/reschedule-impact", **_new_times(event, patch)
+            RescheduleImpact, f"{path}/reschedule-impact", event=series and source, **_new_times(event, patch)
         )
     except Problem as problem:
         if problem.code == "upgrade_in_progress":
@@ -44,30 +75,36 @@ async def read_impact(visitor: Visitor, event: EventOut, patch: dict[str, Any]) 
         raise
 
 
-def dependent_changes(event: EventOut, impact: RescheduleImpact) -> dict[str, Any]:
-    """Return the fields that move with the event's time, such as the programme, for patching a series."""
-    before, after = event_json(event), event_json(impact.event)
-    return {name: after[name] for name in _TIME_DEPENDENT_FIELDS if after[name] != before[name]}
-
-
 async def ask_to_reschedule(
     visitor: Visitor, event: EventOut, fields: Fields, impact: RescheduleImpact
 ) -> HttpResponse | None:
     """Return the confirmation page; None if already confirmed or if nothing is affected."""
-    if event.status == "draft" or "sure" in fields:
+    if ("later_dates" if fields.get("later_dates") else "move_event") in fields.get("sure", ""):
         return None
+    kinds = {time.kind for time in impact.times} - {"reminder", "cancellation"}
+    if event.status == "draft":
+        kinds &= {"date"}
+    is_affected = kinds or impact.people or event.postponed_at or event.status == "ended"
+    if not (is_affected or await unanswered_invitations(visitor, event)):
+        return None
+    return await _confirmation(visitor, event, fields, impact)
+
+
+async def _confirmation(
+    visitor: Visitor, event: EventOut, fields: Fields, impact: RescheduleImpact
+) -> HttpResponse:
     recipient_count = impact.people + await unanswered_invitations(visitor, event)
-    if not (
-        recipient_count or event.days or event.programme or impact.sale_deadlines or event.status == "ended"
-    ):
-        return None
+    words = visitor.text["questions"]
+    series, _ = _series_and_source(visitor, event, fields)
+    mail_notice = words["later_dates"]["mailed"] if series else words["mails"].format(count=recipient_count)
     return visitor.page(
         "reschedule.html",
         event=event,
         impact=impact,
         fields=fields,
         people=recipient_count,
-        told=visitor.mail_notice(visitor.text["questions"]["mails"].format(count=recipient_count)),
+        told=visitor.mail_notice(mail_notice),
+        moves_series=bool(series),
         forecast=await mail_forecast(visitor, event.time_zone, recipient_count, bulk=False),
         note_max_chars=limits.CHANGE_NOTE_MAX_CHARS,
     )
@@ -75,9 +112,22 @@ async def ask_to_reschedule(
 
 async def reschedule(
     visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any], key: str
-) -> None:
-    body = _new_times(event, patch) | {
-        name: name in fields for name in ("revalidate_tickets", "full_refund", "reopen")
+) -> HttpResponse | None:
+    """Move the event, and return a redirect to its series if the form has included later occurrences."""
+    body = _new_times(event, patch) | _announcement(fields)
+    body |= {name: name in fields for name in ("revalidate_tickets", "reopen", "open_sale_earlier")}
+    series, source = _series_and_source(visitor, event, fields)
+    if series:
+        change = {"event": source, "reschedule": body, "merge": True}
+        await visitor.api.post(f"/v1/series/{series}/changes", change, key=key)
+    else:
+        await visitor.api.post(f"/v1/events/{source}/reschedule", body, key=key)
+    return visitor.redirect(f"/console/series/{series}", "later_change") if series and event.series else None
+
+
+def _announcement(fields: Fields) -> dict[str, Any]:
+    return {
+        "full_refund": "full_refund" in fields,
+        "notify": fields.get("notify") != "no",
+        "change_note": fields.get("change_note", ""),
     }
-    body |= {"notify": fields.get("notify") != "no", "change_note": fields.get("change_note", "")}
-    await visitor.api.post(f"/v1/events/{event.id}/reschedule", body, key=key)

@@ -2,7 +2,7 @@
 
 The field `what` selects the action: "change", "cancel" or "open". The organizer first sees a preview of the
 affected occurrences, which the API calls `dates`. Occurrences that were edited individually are listed apart
-(`by_hand`), each with a checkbox `also.<event id>` that includes it in the action.
+(`by_hand`), each with a checkbox `also.<event id>` that opens it too, or overwrites its edits.
 """
 
 from __future__ import annotations
@@ -99,6 +99,8 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpRes
         "what": _requested_action(fields),
         "also": included_dates,
         "refund": refund,
+        "full_refund": bool(fields.get("full_refund", True)),
+        "merge": _requested_action(fields) == "change",
     }
     await visitor.api.post(f"/v1/series/{series}/changes", body, key=fields.get("key", ""))
     return visitor.redirect(f"/console/series/{series}", f"later_{body['what']}")

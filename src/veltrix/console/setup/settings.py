@@ -27,10 +27,11 @@ from veltrix.console.common.edit_conflicts import (
 from veltrix.console.common.events import event_json, is_paid, read_event
 from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.console.common.text_edits import review_translations
 from veltrix.console.setup import question_rows
 from veltrix.console.setup.event_patches import Patch, fields_of, patch_of
 from veltrix.console.setup.occurrence_diff import describe_patch
-from veltrix.console.setup.rescheduling import ask_to_reschedule, dependent_changes, read_impact, reschedule
+from veltrix.console.setup.rescheduling import ask_to_reschedule, read_impact, reschedule
 from veltrix.console.setup.settings_dialogs import (
     REFUND_TERMS,
     SETTINGS_DIALOGS,
@@ -40,7 +41,6 @@ from veltrix.console.setup.settings_dialogs import (
     row_number,
 )
 from veltrix.console.setup.settings_summary import SettingsSummary
-from veltrix.domain.identifiers import SERIES
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
 from veltrix.series.update_operations import LaterDates
@@ -201,22 +201,17 @@ async def _confirm_and_apply(
     Return the confirmation page, a redirect to the series if later occurrences of a recurring event were
     changed too, or None after an ordinary save.
     """
-    includes_later_occurrences = bool(fields.get("later_dates") and event.series)
-    # A change of only the times also moves what depends on them, such as the programme. A single event has a
-    # rescheduling operation for that. For several occurrences, or a whole series (whose id then stands in for
-    # the event's), the dependent changes are added to the patch.
-    if reschedule_impact := await read_impact(visitor, event, patch.body):
-        if not (includes_later_occurrences or event.id.startswith(SERIES)):
-            if not (confirmation := await ask_to_reschedule(visitor, event, fields, reschedule_impact)):
-                await reschedule(visitor, event, fields, patch.body, idempotency_key)
-            return confirmation
-        patch.body.update(dependent_changes(event, reschedule_impact))
+    if impact := await read_impact(visitor, event, fields, patch.body):
+        confirmation = await ask_to_reschedule(visitor, event, fields, impact)
+        return confirmation or await reschedule(visitor, event, fields, patch.body, idempotency_key)
+    if review := await review_translations(visitor, event, fields, patch.body):
+        return review
     if confirmation := await _next_confirmation(visitor, event, fields, patch):
         return confirmation
     if patch.body and "move_event" in fields.get("sure", ""):  # a resubmitted form has an empty patch
         patch.body.update(_notification_options(event, fields))
-    if includes_later_occurrences:
-        body = {"event": event.id, "patch": patch.body}
+    if fields.get("later_dates") and event.series:
+        body = {"event": event.id, "patch": patch.body, "merge": True}
         await visitor.api.post(f"/v1/series/{event.series}/changes", body, key=idempotency_key)
         return visitor.redirect(f"/console/series/{event.series}", "later_change")
     if patch.body:
@@ -305,7 +300,7 @@ async def _next_confirmation(
     if not (fields.get("later_dates") and event.series) or "later_dates" in given_confirmations:
         return None
     # The change extends to the later occurrences of the series, so list them for confirmation. Those that
-    # were edited individually (`by_hand`) are skipped, and listed separately.
+    # were edited individually (`by_hand`) keep their edits, and are listed separately.
     path = f"/v1/series/{event.series}/changes"
     later = await visitor.api.read(LaterDates, path, event=event.id)
     # Nothing is cancelled here: this preview is read because it also lists the edited occurrence.
@@ -318,7 +313,7 @@ async def _next_confirmation(
         "dates": affected,
         "by_hand": later.by_hand,
     }
-    booked = sum(occurrence.taken + occurrence.waiting for occurrence in affected)
+    booked = sum(occurrence.taken + occurrence.waiting for occurrence in affected + later.by_hand)
     return ask_confirmation(visitor, event, fields, "later_dates", people=0, who=str(booked), preview=preview)
 
 

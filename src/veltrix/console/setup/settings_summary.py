@@ -19,6 +19,7 @@ from veltrix.console.common.origins import with_origin
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
+from veltrix.formatting.formats import postponed_text
 from veltrix.kit.parts import Link
 from veltrix.schemas.events import EventOut
 from veltrix.texts import language_names
@@ -133,8 +134,10 @@ class SettingsSummary:
             "details", title if event.description else sentences.say("no_description", title=title)
         )
         hours = fmt.hours(*times)
+        if event.postponed_at:
+            yield self._dialog_row("time", postponed_text(fmt.language))
         # An event with several days has a page for them instead of the time dialog.
-        if schedule := schedule_of(event, fmt):
+        elif schedule := schedule_of(event, fmt):
             yield SummaryRow("time", schedule.summary, f"{self._event_path}/days", dialog=False)
         else:
             yield self._dialog_row("time", hours if self._is_whole_series else f"{fmt.days(*times)}, {hours}")

@@ -6,14 +6,12 @@ translation is never attached to a text that someone has changed in the meantime
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from hashlib import blake2b
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from veltrix.console.common.edit_conflicts import EDIT_CONFLICT_PROBLEM, conflict_messages
 from veltrix.console.common.events import event_json, languages_of, read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.setup.question_rows import default_text
+from veltrix.console.common.text_edits import TextInJson, outdated_translations, texts_in, typed_text
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
@@ -23,18 +21,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _TRANSLATABLE_FIELDS: Final = ("title", "description", "venue", "categories", "form", "programme", "payment")
-_LIST_POINTERS: Final = ("/categories/", "/form/", "/programme/")
-"""Pointers into lists, which a merge patch replaces whole. Elsewhere, null removes a translation."""
 _FIELD_PREFIX: Final = "text."
-
-
-class _Text(NamedTuple):
-    """A translatable text. `values` belongs to the event's JSON and is modified in place."""
-
-    field: str
-    pointer: str
-    original: str
-    values: dict[str, str | None]
 
 
 class TranslationPages:
@@ -43,7 +30,7 @@ class TranslationPages:
 
     @console_page("GET", "/events/{event}/settings/translations", "translations", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        return _page(visitor, await read_event(visitor), submitted={}, faults={})
+        return await _page(visitor, await read_event(visitor), submitted={}, faults={})
 
     @console_form("/events/{event}/settings/translations", "saveTranslations", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -55,15 +42,13 @@ class TranslationPages:
         merged = merge_form(fields, current)
         is_outdated = any(name.startswith(_FIELD_PREFIX) and name not in current for name in fields)
         if is_outdated or not merged.is_conflict_free:
-            return _page(
+            return await _page(
                 visitor, event, merged.fields, conflict_messages(visitor, merged), EDIT_CONFLICT_PROBLEM
             )
         for text in texts:
-            submitted = merged.fields[text.field].replace("\r\n", "\n").strip()
+            submitted = typed_text(merged.fields[text.field])
             if submitted != current[text.field]:
-                text.values[language] = submitted or None
-                if not submitted and text.pointer.startswith(_LIST_POINTERS):
-                    del text.values[language]
+                text.translate(language, submitted)
         try:
             if patch := _patch(event, body):
                 await visitor.api.patch(
@@ -76,7 +61,7 @@ class TranslationPages:
                 for text in texts
                 if f"{pointer}/".startswith(f"{text.pointer}/")
             }
-            return _page(visitor, event, merged.fields, faults, problem)
+            return await _page(visitor, event, merged.fields, faults, problem)
         return visitor.redirect(_url(event, language), "saved")
 
 
@@ -90,22 +75,13 @@ def _patch(event: EventOut, translated: dict[str, Any]) -> dict[str, Any]:
     return patch
 
 
-def _texts(body: dict[str, Any], language: str) -> list[_Text]:
+def _texts(body: dict[str, Any], language: str) -> list[TextInJson]:
     """Return the event's translatable texts whose original language is not `language`."""
-
-    def walk(value: Any, pointer: str) -> Iterator[_Text]:
-        if isinstance(value, dict) and isinstance(value.get("default"), str):
-            if value["default"] != language:
-                digest = blake2b(default_text(value).encode(), digest_size=8).hexdigest()
-                yield _Text(_FIELD_PREFIX + digest, pointer, default_text(value), value["values"])
-        elif isinstance(value, dict | list) and not pointer.endswith("/former_choices"):
-            for key, child in value.items() if isinstance(value, dict) else enumerate(value):
-                yield from walk(child, f"{pointer}/{key}")
-
-    return list(walk({part: body[part] for part in _TRANSLATABLE_FIELDS}, ""))
+    texts = texts_in({part: body[part] for part in _TRANSLATABLE_FIELDS})
+    return [text for text in texts if text.language != language]
 
 
-def _fields(texts: list[_Text], language: str) -> Fields:
+def _fields(texts: list[TextInJson], language: str) -> Fields:
     """Return the current translations by field; empty if any text sharing the field lacks one."""
     missing = {text.field for text in texts if language not in text.values}
     return {text.field: "" if text.field in missing else text.values[language] or "" for text in texts}
@@ -130,7 +106,7 @@ def _url(event: EventOut, language: str) -> str:
     return f"/console/events/{event.id}/settings/translations?into={language}"
 
 
-def _page(
+async def _page(
     visitor: Visitor,
     event: EventOut,
     submitted: Fields,
@@ -146,6 +122,7 @@ def _page(
         problem,
         event=event,
         into=language,
+        outdated=[] if all(current.values()) else await outdated_translations(visitor, event, language),
         targets=[
             Link(names.get(tag, tag), _url(event, tag), current=tag == language)
             for tag in _target_languages(visitor, event)

@@ -21,6 +21,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from veltrix.console.common.forms import slugify, unique_key
+from veltrix.console.common.text_edits import edited_text
 from veltrix.console.common.ticket_types import (
     SteppedTicketType,
     currency_of,
@@ -32,7 +33,7 @@ from veltrix.console.common.ticket_types import (
     venue_pool,
 )
 from veltrix.console.tickets.form_fields import HIDDEN
-from veltrix.console.tickets.form_values import Row, edited_text
+from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.tax_parts import parse_tax_parts, scale_tax_parts
 from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.schemas.events import CategoryOut, EventOut

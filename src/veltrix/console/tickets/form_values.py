@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from datetime import date, datetime, timedelta
-from typing import Any
 from zoneinfo import ZoneInfo
 
 from veltrix.console.common.pages import Fields
-from veltrix.console.setup.event_presets import kept_translations
 from veltrix.formatting.formats import format_amount_input
 from veltrix.formatting.formats import format_percent as written
 from veltrix.formatting.number_parsing import (
@@ -26,15 +23,6 @@ from veltrix.schemas.payment_methods import TextOut
 def default_text(text: TextOut | None) -> str:
     """Return a translatable text in its default language, which is the language that the form edits."""
     return "" if text is None else text.values[text.default]
-
-
-def edited_text(before: Mapping[str, Any] | None, text: str, language: str) -> Any:
-    """Apply an edit to a translatable text, keeping custom translations. New texts use `language`."""
-    if not text:
-        return None
-    default = language if before is None else before["default"]
-    others = {} if before is None else kept_translations(before, text)
-    return {"default": default, "values": others | {default: text}}
 
 
 def amount_text(minor: int | None, currency: str, language: str) -> str:

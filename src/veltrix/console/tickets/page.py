@@ -26,6 +26,7 @@ from veltrix.console.common.forms import CURRENCIES
 from veltrix.console.common.invoice_details import receipts_hint
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.provider_limits import refused_price_of
+from veltrix.console.common.text_edits import review_translations
 from veltrix.console.tickets.form_fields import fields_of
 from veltrix.console.tickets.form_parsing import Sales
 from veltrix.console.tickets.form_values import Row
@@ -103,6 +104,8 @@ class TicketPages:
                     deleted_keys = TicketsView(visitor, event, sales).deleted_keys
                     fields = with_action(fields, submitted["action"], submitted.get("row", ""), deleted_keys)
                 patch = patch_of(fields, event, visitor.fmt.now_ms, sales)
+                if review := await review_translations(visitor, event, submitted, patch.body):
+                    return review
                 if not has_confirmed(submitted) and (
                     confirmation := await _confirmation(visitor, event, submitted, patch, sales)
                 ):

@@ -19,9 +19,10 @@ import msgspec
 from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.slot_rows import SlotRowView
+from veltrix.console.common.text_edits import edited_text
 from veltrix.console.common.ticket_types import currency_of, ticket_types, vat_rate, venue_pool
 from veltrix.console.tickets.form_values import Row as FormValues
-from veltrix.console.tickets.form_values import default_text, edited_text
+from veltrix.console.tickets.form_values import default_text
 from veltrix.console.tickets.patches import default_payment
 from veltrix.console.tickets.slot_times import RowTimes, require_number, row_times
 from veltrix.domain import limits

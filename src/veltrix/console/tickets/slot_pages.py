@@ -18,6 +18,7 @@ from veltrix.console.common.confirmation import ask_confirmation, count_recipien
 from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
 from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names
+from veltrix.console.common.text_edits import review_translations
 from veltrix.console.common.ticket_types import currency_of, ticket_types
 from veltrix.console.setup.settings_dialogs import programme_days
 from veltrix.console.tickets.form_values import Row as FormValues
@@ -105,6 +106,8 @@ class SlotPages:
         with on_problem(_form, visitor, event, row, fields):
             times = _submitted_times(event, row, fields)
             patch = change_row_patch(event, FormValues(fields, original={}), row.settings, times)
+            if review := await review_translations(visitor, event, fields, patch):
+                return review
             if not has_confirmed(fields) and (
                 order_count := await _count_affected_orders(visitor, event, row, times, fields)
             ):

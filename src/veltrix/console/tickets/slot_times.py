@@ -59,10 +59,15 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     # Slots after midnight fall on the next calendar date: at an event from Friday 20:00 to Saturday 04:00,
     # "Friday, 01:00" means Saturday 01:00.
     is_overnight = slot_start < day_start and slot_start + _DAY < day_end < day_start + _DAY
-    # The assumption also holds on the event's first date, and for an edited row that was already at night.
-    was_after_midnight = bool(listed_day) and previous_start[:10] == f"{(slot_start + _DAY).date()}"
+    # The assumption also holds on the event's first date if that night is nearer to the event than the
+    # morning, and for an edited row that was already at night.
+    is_night_nearer = slot_start + _DAY - day_end < day_start - slot_start
+    was_after_midnight = (bool(listed_day) or day_number == 1) and previous_start[
+        :10
+    ] == f"{(slot_start + _DAY).date()}"
     is_after_midnight = is_overnight or (
-        assumed_after_midnight and (slot_start.date() == first_date or was_after_midnight)
+        assumed_after_midnight
+        and ((slot_start.date() == first_date and is_night_nearer) or was_after_midnight)
     )
     period = resolve_period(
         slot_start.date() + is_after_midnight * _DAY, start_time, end_time, event.time_zone

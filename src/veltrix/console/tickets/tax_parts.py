@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from veltrix.console.tickets.form_values import Row, edited_text
+from veltrix.console.common.text_edits import edited_text
+from veltrix.console.tickets.form_values import Row
 
 
 def parse_tax_parts(row: Row, ticket_type: dict[str, Any]) -> list[dict[str, Any]]:

@@ -57,7 +57,7 @@ class EventStatus(StrEnum):
     CLOSED = "closed"
     """Takes no registrations. It may open again."""
     ENDED = "ended"
-    """Its end has passed. For two weeks it can be rescheduled or cancelled. Names and answers can change."""
+    """Its end has passed. For a while it can be rescheduled or cancelled. Names and answers can change."""
     CANCELLED = "cancelled"
     """Was cancelled permanently."""
     DELETED = "deleted"
@@ -406,6 +406,8 @@ class EventSpec:
     """The text of its seating plan (`seats/hall.py`)."""
     choose_spots: bool = setting(False, since=12)
     """Buyers may choose and change their seats."""
+    postponed_ms: int | None = field(default=None, metadata=ADDED_LATER)
+    """When the event was postponed without a new date. Its times remain as the base of the next move."""
 
     @property
     def has_per_person_limit(self) -> bool:
@@ -525,6 +527,7 @@ class EventSpec:
 
     def coming_days(self, now_ms: int) -> tuple[Day, ...]:
         """The days that are neither cancelled nor over."""
+        now_ms = self.schedule_time_ms(now_ms)
         return tuple(day for day in self.scheduled_days() if now_ms < day.ends_ms(self.time_zone))
 
     @property
@@ -553,7 +556,7 @@ class EventSpec:
         """Return the day whose check-in is open, else the next day, else the last; None without days."""
         days = self.scheduled_days()
         for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True):
-            if now_ms < (window.closes_ms or 0):
+            if self.schedule_time_ms(now_ms) < (window.closes_ms or 0):
                 return day
         return days[-1] if days else None
 
@@ -608,7 +611,7 @@ class EventSpec:
     def may_return(self, now_ms: int) -> bool:
         """Whether attendees may give their tickets back now."""
         ends_ms = self.cancellation_deadline_ms()
-        return self.returning and (ends_ms is None or now_ms < ends_ms)
+        return self.returning and (ends_ms is None or self.schedule_time_ms(now_ms) < ends_ms)
 
     def starts_ms(self) -> int:
         """The start, ms since the epoch."""
@@ -620,6 +623,20 @@ class EventSpec:
         starts_local = last_days[0].starts_local if last_days else self.starts_local
         return end_ms(starts_local, self.ends_local, self.time_zone)
 
+    def schedule_time_ms(self, now_ms: int) -> int:
+        """Return the time to compare with the event's times. A postponement stops it before the start."""
+        return min(now_ms, self.postponed_ms, self.starts_ms() - 1) if self.postponed_ms else now_ms
+
+    def has_begun(self, now_ms: int) -> bool:
+        return self.starts_ms() <= self.schedule_time_ms(now_ms)
+
+    def has_ended(self, now_ms: int) -> bool:
+        return self.effective_end_ms() <= now_ms
+
+    def effective_end_ms(self) -> int:
+        """Return the end that limits deadlines and ends the event, which a postponed event never reaches."""
+        return limits.CLOCK_MAX_MS if self.postponed_ms else self.ends_ms()
+
     def last_start_ms(self) -> int:
         """The start of the last day, or of an event without days. Nobody is reminded after it."""
         days = self.scheduled_days()
@@ -628,6 +645,8 @@ class EventSpec:
     def reminders_ms(self) -> list[int]:
         """When reminders are sent, sorted, ms since the epoch. Each day after the first gets only the last
         reminder, and not before the previous day is over."""
+        if self.postponed_ms:
+            return []
         hours = limits.REMINDERS_DEFAULT_H if self.reminders is None else self.reminders
         starts_ms = self.starts_ms()
         zone = self.time_zone
@@ -683,6 +702,7 @@ class Change:
     ends_local: str
     venue: Text | None
     day: str | None
+    ends_postponement: bool = field(default=False, metadata=ADDED_LATER)
 
 
 @dataclass(frozen=True, slots=True)
@@ -707,6 +727,8 @@ class Moves:
     """The time of each day and row of slots before its last move."""
     extended_from_ms: int = 0
     """The event's end before it was extended to cover later slots. Existing door helper links refer to it."""
+    shift_minutes: int = field(default=0, metadata=ADDED_LATER)
+    """The sum of all reschedulings in wall-clock time, which scheduled messages follow."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -49,6 +49,7 @@ def announced_changes(
             *_times(old_spec.day(day) or old_spec),
             old_spec.venue,
             day,
+            ends_postponement=bool(old_spec.postponed_ms) and not spec.postponed_ms,
         )
         for aspect, day in ([] if silent else _differences(old_spec, spec))
     }
@@ -123,7 +124,9 @@ def _differences(old: EventSpec, new: EventSpec) -> list[tuple[ChangeAspect, str
     """Each changed aspect, with the key of the day if only that day moved."""
     moved = [day.key for day in new.days if _times(old.day(day.key) or day) != _times(day)]
     differences: list[tuple[ChangeAspect, str | None]] = []
-    if moved or _times(old) != _times(new) or old.time_zone != new.time_zone:
+    if old.postponed_ms != new.postponed_ms:
+        differences.append((ChangeAspect.TIME, None))
+    elif moved or _times(old) != _times(new) or old.time_zone != new.time_zone:
         differences.append((ChangeAspect.TIME, moved[0] if len(moved) == 1 else None))
     if old.venue != new.venue:
         differences.append((ChangeAspect.PLACE, None))

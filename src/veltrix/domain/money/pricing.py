@@ -215,7 +215,7 @@ def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> Ticket
         for day in spec.days
         if (day.refund or not day.cancelled) and spec.day_admits(day.key, (ticket_type.key,))
     ]
-    missed = sum(end_ms <= bought_ms for end_ms in ends_ms)
+    missed = sum(end_ms <= spec.schedule_time_ms(bought_ms) for end_ms in ends_ms)
     if missed == len(ends_ms):
         return ticket_type
     missed_minor = part_minor(ticket_type.price_minor, missed, len(ends_ms), ticket_type.currency)

@@ -96,8 +96,15 @@ def best_refund_terms(spec: EventSpec, registration: Registration) -> tuple[Prom
 
 
 def usable_terms(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
-    """Return the best terms, capped at the event's end, which may have moved earlier since the purchase."""
-    return cap_refund_deadlines(best_refund_terms(spec, registration), spec.ends_ms())
+    """Return the best terms, capped at the event's end, which may have moved earlier since the purchase.
+
+    The deadlines of a postponed event are unknown.
+    """
+    return (
+        ()
+        if spec.postponed_ms
+        else cap_refund_deadlines(best_refund_terms(spec, registration), spec.ends_ms())
+    )
 
 
 def best_steps(steps: Sequence[PromisedRefund]) -> tuple[PromisedRefund, ...]:
@@ -121,6 +128,7 @@ def cancellation_refund_percent(spec: EventSpec, registration: Registration, now
     """
     if has_full_refund_offer(spec, registration, now_ms):
         return _FULL_PERCENT
+    now_ms = spec.schedule_time_ms(now_ms)
     current_percent = refund_percent_at(_current_terms_for(spec, registration), now_ms)
     if registration.payment is UNSET or registration.payment.promised is UNSET:
         return _FULL_PERCENT if current_percent == _FULL_PERCENT else None

@@ -118,7 +118,7 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
     The original list prices and access codes still apply, and the total never rises.
     """
     spec = event.spec
-    if not spec.prorated or now_ms < spec.starts_ms():
+    if not spec.prorated or not spec.has_begun(now_ms):
         return
     late_join = _late_join(spec, now_ms)
     draft = replace(after)

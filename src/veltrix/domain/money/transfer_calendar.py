@@ -15,7 +15,9 @@ from veltrix.domain.events.event import EventSpec
 def offers_transfer(spec: EventSpec, now_ms: int) -> bool:
     transfer = spec.payment.transfer if spec.payment else None
     # `ends_days` is the organizer's cut-off for transfers, in days before the event.
-    if transfer is None or (transfer.ends_days and not transfer.offered(now_ms, spec.starts_ms())):
+    if transfer is None or (
+        transfer.ends_days and not transfer.offered(spec.schedule_time_ms(now_ms), spec.starts_ms())
+    ):
         return False
     return not spec.transfers_in_time or now_ms + limits.TRANSFER_TAKES_MS <= _must_arrive_ms(spec, now_ms)
 
@@ -55,9 +57,9 @@ def _must_arrive_ms(spec: EventSpec, now_ms: int) -> int:
 def _next_start_ms(spec: EventSpec, from_ms: int) -> int:
     """Return the start of the event's first scheduled day from `from_ms` on, or else the event's own start.
 
-    For an event that only sells multi-visit passes, return its end instead.
+    For an event that is postponed or only sells multi-visit passes, return its effective end instead.
     """
-    if spec.sells_passes:
-        return spec.ends_ms()
+    if spec.sells_passes or spec.postponed_ms:
+        return spec.effective_end_ms()
     starts_ms = (day.starts_ms(spec.time_zone) for day in spec.scheduled_days())
     return next((start_ms for start_ms in starts_ms if start_ms >= from_ms), spec.starts_ms())

@@ -205,7 +205,7 @@ def ticket_type_refusal(context: Context, key: str, code: AccessCode | None) -> 
     ticket_type = context.event.spec.ticket_type(key)
     if ticket_type is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-    has_ended = context.has(Fix.UNIFORM_SALE_CHECKS) and context.event.spec.ends_ms() <= context.now_ms
+    has_ended = context.has(Fix.UNIFORM_SALE_CHECKS) and context.event.spec.has_ended(context.now_ms)
     if (has_ended and context.enforces(Policy.PAST_PERIOD)) or not is_on_sale(
         context, ticket_type, context.channel
     ):

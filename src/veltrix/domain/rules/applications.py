@@ -61,7 +61,7 @@ def _find_application(
     event = context.event
     if refusal := finished_refusal(event):
         return refusal
-    if context.now_ms >= event.spec.ends_ms():
+    if event.spec.has_ended(context.now_ms):
         return refused(Refusal.EVENT_ENDED, "the event has ended")
     registration = find_any_registration(context, registration_id)
     if isinstance(registration, StepResult):

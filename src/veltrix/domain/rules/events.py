@@ -39,7 +39,7 @@ from veltrix.domain.facts import (
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.mail.announcements import announced_changes, previous_times
 from veltrix.domain.outcomes import Refusal, StepResult
-from veltrix.domain.rescheduling import has_just_ended, with_slots_shifted
+from veltrix.domain.rescheduling import has_just_ended, total_shift_minutes, with_slots_shifted
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
@@ -105,7 +105,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
             ),
         )
     changed_fields = _changed_fields(event.spec, spec)
-    revives_ended_event = body.rescheduling and has_just_ended(event, context.now_ms)
+    revives_ended_event = body.rescheduling and _has_just_ended(context)
     if not revives_ended_event and (refusal := finished_refusal(event)):
         if changed_fields != "archived":
             return refusal
@@ -123,7 +123,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         if not changed_fields and after.changes == event.changes:
             return accepted()
         if body.rescheduling:
-            after = _rescheduled(after, body.rescheduling, context.now_ms)
+            after = _rescheduled(context, after, body.rescheduling)
         # The fact's reason also lists the rows of time slots that have moved.
         changed_fields += "".join(f",{MOVED_SLOT_ROW_PREFIX}{key}" for key in moved_rows(event.spec, spec))
         if changed_fields and body.silent:
@@ -138,15 +138,25 @@ def _has_only_automatic_change(event: Event, version: int) -> bool:
     return event.version == version + 1 and (was_reminded or event.status is EventStatus.ENDED)
 
 
-def _rescheduled(event: Event, options: Rescheduling, now_ms: int) -> Event:
+def _has_just_ended(context: Context) -> bool:
+    """The API looks for check-ins, because the rules do not load all orders."""
+    return has_just_ended(context.event, context.now_ms, is_unattended=context.has(Fix.POSTPONEMENT))
+
+
+def _rescheduled(context: Context, event: Event, options: Rescheduling) -> Event:
     """Return the event marked as rescheduled.
 
     Its announcement replaces reminders that would be due at once.
     """
+    old_spec, now_ms = context.event.spec, context.now_ms
     # Check-ins before `revalidated_ms` are void. Adding 1 includes those of the current millisecond.
     revalidated_ms = now_ms + 1 if options.revalidates else event.moves.revalidated_ms
     history = replace(event.moves, rescheduled_ms=now_ms, revalidated_ms=revalidated_ms)
-    if event.status is EventStatus.ENDED:
+    if context.has(Fix.MESSAGES_FOLLOW_EVENT):
+        history = replace(history, shift_minutes=total_shift_minutes(context.event, event.spec))
+    if event.spec.postponed_ms:
+        event = replace(event, status=EventStatus.CLOSED)
+    elif event.status is EventStatus.ENDED or old_spec.postponed_ms:
         event = replace(event, status=EventStatus.OPEN if options.reopens else EventStatus.CLOSED)
     if event.changes and event.changes[-1].version == event.version:  # this change is announced
         event = replace(event, reminded_ms=now_ms)
@@ -222,7 +232,9 @@ def _with_announced_spec(
     history = event.moves
     if context.has(Fix.RESCHEDULING):
         history = replace(history, previous=previous_times(event, spec))
-        spec = extended_to_last_slot(with_earlier_start(event.spec, spec))
+        if not spec.series or context.has(Fix.OCCURRENCE_SPANS_SLOTS):
+            spec = with_earlier_start(event.spec, spec)
+        spec = extended_to_last_slot(spec)
         announcements = event.changes if spec == event.spec and note is UNSET else announcements
     return next_event_version(context, spec=spec, changes=announcements, moves=history)
 
@@ -252,6 +264,8 @@ def _max_pools_per_ticket_type(context: Context) -> int:
 
 
 def open_event(context: Context, body: OpenEvent) -> StepResult:
+    if context.event.spec.postponed_ms:
+        return refused(Refusal.EVENT_POSTPONED, "the event needs a new date")
     return _change_status(context, EventStatus.OPEN, FactKind.EVENT_OPENED)
 
 
@@ -265,10 +279,12 @@ def cancel_event(context: Context, body: CancelEvent) -> StepResult:
     """Cancel the event with a single fact. The notices to all attendees follow from it."""
     if context.event.status is EventStatus.CANCELLED:
         return accepted()
-    if context.has(Fix.RESCHEDULING) and has_just_ended(context.event, context.now_ms):
-        after = next_event_version(context, status=EventStatus.CANCELLED)
-        return accepted(context.event_fact(FactKind.EVENT_CANCELLED, after))
-    return _change_status(context, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
+    may_cancel_ended = context.has(Fix.RESCHEDULING) and _has_just_ended(context)
+    if not may_cancel_ended and (refusal := finished_refusal(context.event)):
+        return refusal
+    spec = replace(context.event.spec, postponed_ms=None)
+    after = next_event_version(context, spec=spec, status=EventStatus.CANCELLED)
+    return accepted(context.event_fact(FactKind.EVENT_CANCELLED, after))
 
 
 def end_event(context: Context, body: EndEvent) -> StepResult:
@@ -283,7 +299,7 @@ def end_event(context: Context, body: EndEvent) -> StepResult:
         return refusal
     if event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "a draft never took place")
-    if context.now_ms < event.spec.ends_ms():
+    if not event.spec.has_ended(context.now_ms):
         detail = f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
         return refused(Refusal.NOT_ENDED_YET, detail)
     if context.now_ms < (spec := spec_covering_slots(context, event.spec)).ends_ms():
@@ -349,6 +365,8 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
         return accepted()
     if refusal := finished_refusal(event):
         return refusal
+    if event.spec.postponed_ms:
+        return refused(Refusal.EVENT_POSTPONED, "the event needs a new date")
     if isinstance(spec, Fault):
         return refused(Refusal.INVALID_CHANGE, recorded(spec))
     if spec.payment is not None and spec.starts_ms() != event.spec.starts_ms() and has_registrations(context):
@@ -411,9 +429,14 @@ def _cancelled_day(day: Day, body: CancelDay, refund: DayRefund) -> Day | Fault:
     return replace(day, cancelled=True, refund=refund if body.refund else None)
 
 
+def full_refund_until_ms(spec: EventSpec, now_ms: int) -> int:
+    until_ms = now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS
+    return until_ms if spec.postponed_ms else min(until_ms, spec.starts_ms())
+
+
 def with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
     """Offer buyers a full refund because the start has changed. An existing offer is never shortened."""
-    until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
+    until_ms = full_refund_until_ms(spec, now_ms)
     if until_ms <= now_ms:
         return spec
     previous_until_ms = 0 if spec.full_refund is None else spec.full_refund.until_ms
@@ -427,7 +450,7 @@ def has_registrations(context: Context) -> bool:
 
 def has_passed(event: Event, now_ms: int) -> bool:
     """Whether the event is over or cancelled, so that nobody needs a ticket for it."""
-    return event.status is EventStatus.CANCELLED or event.spec.ends_ms() <= now_ms
+    return event.status is EventStatus.CANCELLED or event.spec.has_ended(now_ms)
 
 
 def finished_refusal(event: Event) -> StepResult | None:

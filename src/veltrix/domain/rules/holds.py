@@ -269,7 +269,7 @@ def correct_hold(context: Context, body: CorrectHold) -> StepResult:
 
     def corrected_ms(deadline_ms: int) -> int:
         # If the event's end cut the hold short, restore its full length before shifting it.
-        if hold_duration_s is not None and deadline_ms == context.event.spec.ends_ms():
+        if hold_duration_s is not None and deadline_ms == context.event.spec.effective_end_ms():
             deadline_ms = max(deadline_ms, registration.changed_ms + hold_duration_s * 1000)
         shift_ms = max(body.ahead_ms, registration.changed_ms - context.now_ms)
         return hold_end_ms(context.event_state, max(context.now_ms, deadline_ms - shift_ms))

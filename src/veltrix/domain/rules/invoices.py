@@ -376,7 +376,7 @@ def _due_ms(spec: EventSpec, registration: Registration, now_ms: int) -> int | N
     if registration.payment is UNSET or registration.payment.method is PaymentMethod.AT_DOOR:
         return None
     transfer = None if spec.payment is None else spec.payment.transfer
-    starts_ms = spec.starts_ms()
+    starts_ms = now_ms + limits.POSTPONED_HOLD_MS if spec.postponed_ms else spec.starts_ms()
     return max(now_ms, starts_ms) if transfer is None else transfer.due_ms(now_ms, starts_ms)
 
 

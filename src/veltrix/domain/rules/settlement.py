@@ -134,7 +134,7 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
         and person == registration.person
         and registration.visit is UNSET  # on expiry, the visit was returned to its pass
         and event.status in (EventStatus.OPEN, EventStatus.CLOSED)
-        and context.now_ms < event.spec.ends_ms()
+        and not event.spec.has_ended(context.now_ms)
         and readmit(context, candidate, SalesChannel.RESERVATION) is None
         and paid_minor >= sum(ticket.price_minor for ticket in priced.tickets())
         and can_seat(context.event_state, context.event_state.need_of(candidate.ticket_kinds()))

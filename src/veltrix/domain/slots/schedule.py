@@ -218,7 +218,7 @@ def stranded_tickets(spec: EventSpec, registration: Registration) -> set[int]:
 
 def has_begun_slot(spec: EventSpec, tickets: Iterable[Ticket], now_ms: int) -> bool:
     slots = (find_slot(spec, ticket.slot) for ticket in tickets if ticket.has_place)
-    return any(slot.starts_ms <= now_ms for slot in slots if slot)
+    return any(slot.starts_ms <= now_ms for slot in slots if slot) and not spec.postponed_ms
 
 
 def addons_without_slot(registration: Registration) -> list[Ticket]:

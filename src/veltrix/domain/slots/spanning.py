@@ -64,24 +64,26 @@ def has_only_slots(spec: EventSpec) -> bool:
     )
 
 
-def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
-    """Move the event's start to a newly added earlier slot, if all tickets are valid only for their slots.
+def extended_to_first_slot(spec: EventSpec) -> EventSpec:
+    """Move the event's start to an earlier slot, if all tickets are valid only for their slots.
 
     Other events keep their start, because an early slot, such as a set-up shift, does not change when
-    visitors come. So do the occurrences of a series, whose starts the series sets.
+    visitors come.
     """
-    old_earliest_ms, new_earliest_ms = (
-        min([spec.starts_ms(), *(slot.starts_ms for slot in outer_slots(version, day=None))])
-        for version in (before, spec)
-    )
-    if (
-        new_earliest_ms >= old_earliest_ms
-        or spec.series
-        or spec.starts_local != before.starts_local
-        or not has_only_slots(spec)
-    ):
+    if (earliest_ms := _earliest_ms(spec)) == spec.starts_ms() or not has_only_slots(spec):
         return spec
-    return replace(spec, starts_local=local_time(new_earliest_ms, spec.time_zone))
+    return replace(spec, starts_local=local_time(earliest_ms, spec.time_zone))
+
+
+def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
+    """Extend the event to a newly added earlier slot, unless the same change sets the start."""
+    old_earliest_ms = min([spec.starts_ms(), *(slot.starts_ms for slot in outer_slots(before, day=None))])
+    has_earlier_slot = spec.starts_local == before.starts_local and _earliest_ms(spec) < old_earliest_ms
+    return extended_to_first_slot(spec) if has_earlier_slot else spec
+
+
+def _earliest_ms(spec: EventSpec) -> int:
+    return min([spec.starts_ms(), *(slot.starts_ms for slot in outer_slots(spec, day=None))])
 
 
 def with_stable_slot_numbers(before: EventSpec, spec: EventSpec) -> EventSpec:

@@ -195,7 +195,7 @@ class CapacityModel:
             and fact.kind is not FactKind.REGISTRATION_RECEIVED
         )
         for violation in chain(
-            _check_transition(fact, before, registration, self.now_ms, spec.ends_ms()),
+            _check_transition(fact, before, registration, self.now_ms, spec.effective_end_ms()),
             _check_check_in_limits(model, fact, registration),
             _check_seat_priority(model, fact, before, registration),
             wrong_tickets(spec, fact, before, registration),
@@ -221,7 +221,7 @@ class CapacityModel:
             )
             if model.event.status is not EventStatus.OPEN and not promotes_after_close:
                 continue
-            if self.now_ms >= model.event.spec.ends_ms():  # the event has ended, but its status lags
+            if self.now_ms >= model.event.spec.effective_end_ms():  # the event has ended, but its status lags
                 continue
             for waiter in model.waiting.values():
                 if model.is_reserved_for_draw(waiter.need):

@@ -22,7 +22,13 @@ import icalendar
 from veltrix.domain import limits
 from veltrix.domain.events.event import Day, Event
 from veltrix.domain.mail.spec import CANCEL, REQUEST
-from veltrix.formatting.ical import build_calendar_entry, day_uid, new_calendar, utc_datetime
+from veltrix.formatting.ical import (
+    build_calendar_entry,
+    day_uid,
+    new_calendar,
+    postponement_label,
+    utc_datetime,
+)
 from veltrix.notification.mail.mime import BASE64_LINE_BYTES, base64_lines, clean
 from veltrix.ports.notification.previews import CalendarEntry
 
@@ -212,7 +218,14 @@ def _event_lines(
     title = clean(spec.title.best(locale))
     venue = None if spec.venue is None else clean(spec.venue.best(locale))
     return _cached_event_lines(
-        cancelled, title, venue, (spec.starts_ms(), spec.ends_ms()), organizer, page_url, join_url
+        cancelled,
+        title,
+        venue,
+        (spec.starts_ms(), spec.ends_ms()),
+        organizer,
+        page_url,
+        join_url,
+        postponement_label(spec, locale),
     )
 
 
@@ -225,12 +238,15 @@ def _cached_event_lines(
     organizer: tuple[str, str],
     page_url: str,
     join_url: str,
+    postponed: str,
 ) -> tuple[bytes, bytes]:
     """Build the VEVENT lines before and after the recipient's.
 
     Building takes a millisecond, hence the cache.
     """
-    component = build_calendar_entry(title, venue, times_ms, page_url, cancelled=cancelled, join_url=join_url)
+    component = build_calendar_entry(
+        title, venue, times_ms, page_url, cancelled=cancelled, join_url=join_url, postponed=postponed
+    )
     name, address = organizer
     component.add("organizer", icalendar.vCalAddress(_mailto(address), params={"CN": _parameter(name)}))
     component.add(_RECIPIENT_MARKER, "1")

@@ -30,6 +30,7 @@ from veltrix.formatting.formats import (
     format_local_datetime,
     format_time_span,
     language_of,
+    postponed_text,
     written_language,
     zone_label,
 )
@@ -374,7 +375,9 @@ class PreparedTemplate:
         when = spec.starts_ms(), spec.ends_ms(), spec.time_zone
         starts, ends = format_iso_local(when[0], spec.time_zone), format_iso_local(when[1], spec.time_zone)
         return {
-            "when": format_time_span(*when, self.language),
+            "when": postponed_text(self.language)
+            if spec.postponed_ms
+            else format_time_span(*when, self.language),
             "zone": zone_label(*when),
             "date": starts[:10],
             "time": starts[11:16],
@@ -407,6 +410,7 @@ class PreparedTemplate:
             "change_instead": clean(text.instead),
             "change_note": clean(text.note),
             "has_only_new_place": text.has_new_place and len(changes) == 1,
+            "is_postponed": bool(self._event.spec.postponed_ms),
         }
 
     def _draw_values(self, variant: Variant) -> dict[str, object]:
@@ -461,7 +465,7 @@ class PreparedTemplate:
         if not self._is_custom and not self._kind.spec.offers_refund:
             return ""
         offer = full_refund_for(spec, registration, now_ms)
-        if self._event.status is EventStatus.CANCELLED or (offer is None and now_ms >= spec.ends_ms()):
+        if self._event.status is EventStatus.CANCELLED or (offer is None and spec.has_ended(now_ms)):
             return ""
         if self._is_custom:
             return refund_terms_for(spec, registration, now_ms, self.language)

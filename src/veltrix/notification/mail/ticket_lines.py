@@ -229,7 +229,9 @@ def balance_of(
         method=payment.method,
         deadline_ms=registration.pay_by_ms or 0 if by_transfer else 0,
         reference=_reference(registration, buyer) if by_transfer else "",
-        at_door=payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms() and buyer is None,
+        at_door=payment.method is PaymentMethod.AT_DOOR
+        and not event.spec.has_ended(now_ms)
+        and buyer is None,
         refunds_previous_holder=buyer is None and refunds_previous_holder(event, registration),
         fee_label="retained" if event.status is EventStatus.CANCELLED else "kept",
     )

@@ -62,6 +62,7 @@ _COMMAND_OPTIONS: Final[dict[str, Any]] = {
         "not_found",
         Refusal.EVENT_CANCELLED,
         Refusal.EVENT_ENDED,
+        Refusal.EVENT_POSTPONED,
         Refusal.INVALID_CHANGE,
     ),
 }

@@ -1,4 +1,4 @@
-"""Reschedules an event, previews the effects, and updates its orders in a background job.
+"""Reschedules or postpones an event, previews the effects, and updates its orders in a background job.
 
 When an organizer postpones a concert, `reschedule` submits a `ChangeEvent` command with the event's new
 settings (its spec). Existing orders must follow: bank transfers get a new deadline, and used tickets may
@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -20,6 +21,7 @@ from msgspec import UNSET
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import HelperLinks
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
+from veltrix.domain import limits
 from veltrix.domain.commands import ChangeEvent, FollowEvent, Rescheduling
 from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus, Moves
 from veltrix.domain.events.programme import row_key_of
@@ -28,11 +30,12 @@ from veltrix.domain.notices import all_addressees
 from veltrix.domain.orders.registration import ACTIVE, SEATED, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rescheduling import (
-    has_just_ended,
     rescheduled,
     rescheduled_order,
+    sale_windows,
     shifted_times,
     time_between,
+    total_shift_minutes,
 )
 from veltrix.domain.rules.events import with_full_refund
 from veltrix.domain.rules_versions import Fix
@@ -40,24 +43,28 @@ from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import moved_rows
 from veltrix.domain.statement import granted_refund_minor
 from veltrix.domain.validation.event import Fault, check_entered_draw, check_period, check_spec
-from veltrix.events.operations import OccurrenceListener, edited_occurrence
+from veltrix.events.operations import OccurrenceListener, edited_occurrence, has_ended_finally
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.system_commands import SystemCommands
+from veltrix.messaging.message_sending import MessageSender
+from veltrix.organizers.bulk.moved_times import cancellation_hours, first_earlier_opening_ms, moved_times
 from veltrix.ports.access import Scope
 from veltrix.ports.paging import registration_pages, rows_of
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.schemas.events import EventOut, event_out
 from veltrix.schemas.plausibility import is_skipped_time
-from veltrix.schemas.rescheduling import RescheduleBody, RescheduleImpact
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.schemas.rescheduling import NEW_TIME_PARAMS, PostponeBody, RescheduleBody, RescheduleImpact
 from veltrix.web.links import Links
-from veltrix.web.operations import EVENTS, Idempotency, Operation, QueryParam
+from veltrix.web.operations import EVENTS, Idempotency, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, JsonResponse
 from veltrix.web.signatures import Query
 
 _PATH: Final = "/v1/events/{event}/reschedule"
+_POSTPONE_PATH: Final = "/v1/events/{event}/postpone"
 _PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
 _FIRST_WAIT_MS: Final = 200
 _WAITS_MAX: Final = 19
@@ -92,7 +99,9 @@ class RescheduleOperations:
         occurrences: OccurrenceListener,
         helper_links: HelperLinks,
         count_wallet_passes: Callable[[str], Awaitable[int]],
+        messages: MessageSender,
     ) -> None:
+        self._messages = messages
         self._queries = ports.queries
         self._clock = ports.clock
         self._links = links
@@ -113,7 +122,8 @@ class RescheduleOperations:
         "rescheduleEvent",
         "Give an event a new time",
         EVENTS,
-        "Days, slots, deadlines, reminders and helpers' links follow. Works until two weeks after the end.",
+        "Days, slots, deadlines, reminders, scheduled messages and helpers' links follow. Works until two "
+        "weeks after the end, or for 90 days if nobody was checked in.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
         awaits_decision=True,
@@ -126,7 +136,32 @@ class RescheduleOperations:
     async def reschedule(
         self, request: HttpRequest, body: RescheduleBody, cached_event: CachedEvent
     ) -> JsonResponse[EventOut]:
-        route = f"POST {_PATH}"
+        return await self._submit(request, f"POST {_PATH}", body, cached_event)
+
+    @Operation(
+        "POST",
+        _POSTPONE_PATH,
+        "postponeEvent",
+        "Postpone an event without a new date",
+        EVENTS,
+        "Closes registration. Nothing that depends on the event's times happens until `rescheduleEvent`.",
+        scope=Scope.WRITE,
+        idempotency=Idempotency.COMMAND,
+        awaits_decision=True,
+        etag=True,
+        if_match=True,
+        example={"change_note": "The singer is ill."},
+        returns="The event after the change",
+        problems=(*_PROBLEMS, Refusal.NOT_OPEN, Refusal.INVALID_CHANGE),
+    )
+    async def postpone(
+        self, request: HttpRequest, body: PostponeBody, cached_event: CachedEvent
+    ) -> JsonResponse[EventOut]:
+        return await self._submit(request, f"POST {_POSTPONE_PATH}", body, cached_event)
+
+    async def _submit(
+        self, request: HttpRequest, route: str, body: RescheduleBody | PostponeBody, cached_event: CachedEvent
+    ) -> JsonResponse[EventOut]:
         event = cached_event.event
         identity = self._submitter.request_identity(request, route)
         fingerprint_data = fingerprint_content((route,), body)
@@ -139,15 +174,20 @@ class RescheduleOperations:
             raise Problem("precondition_failed")
         await self._submitter.gateway.require_rules(cached_event.partition, Fix.RESCHEDULING.since)
         spec = await self._new_spec(event, body)
+        if request.series and spec.series:
+            spec = replace(spec, series=replace(spec.series, told=request.series.told))
         command = ChangeEvent(
             spec,
             event.version,
             sanitize_line(" ".join(body.change_note.split())) or UNSET,
             silent=not (body.notify and _affects_ticket_holders(event.spec, spec)) or UNSET,
-            rescheduling=Rescheduling(body.revalidate_tickets, body.reopen),
+            rescheduling=Rescheduling(body.revalidate_tickets, body.reopen)
+            if isinstance(body, RescheduleBody)
+            else Rescheduling(revalidates=False, reopens=False),
         )
         # Keep the check-in staff's links valid until the event's new end.
-        await self._helper_links.extend_link_retention(event, spec.ends_ms())
+        awaited_ms = limits.POSTPONED_RETENTION_MS if spec.postponed_ms else 0
+        await self._helper_links.extend_link_retention(event, spec.ends_ms() + awaited_ms)
         if spec != event.spec and event.status is not EventStatus.DRAFT:
             await self._jobs.start(
                 request.organizer_key, self.job_kind, RescheduleParams(event.moves.rescheduled_ms),
@@ -155,30 +195,36 @@ class RescheduleOperations:
             )  # fmt: skip
         envelope = self._submitter.envelope(identity, cached_event, command, fingerprint_data)
         response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
-        await self._occurrences.on_occurrence_changed(replace(event, spec=spec))
+        if request.series is None:
+            await self._occurrences.on_occurrence_changed(replace(event, spec=spec))
         return response
 
-    async def _new_spec(self, event: Event, body: RescheduleBody) -> EventSpec:
+    async def _new_spec(self, event: Event, body: RescheduleBody | PostponeBody) -> EventSpec:
         """Return the rescheduled event's spec, for both the preview and the change. Raises `Problem`."""
         old_spec = event.spec
         now_ms = self._clock.now_ms()
         if event.status is EventStatus.CANCELLED:
             raise Problem(Refusal.EVENT_CANCELLED)
-        if event.status is EventStatus.ENDED and not has_just_ended(event, now_ms):
+        if await has_ended_finally(self._queries, event, now_ms):
             raise Problem(Refusal.EVENT_ENDED)
-        spec = _validate_new_times(old_spec, body, now_ms)
+        if isinstance(body, RescheduleBody):
+            spec = _validate_new_times(event, body, now_ms)
+        elif event.status is EventStatus.DRAFT or old_spec.sells_passes:
+            raise Problem(Refusal.NOT_OPEN)
+        else:
+            spec = replace(old_spec, postponed_ms=old_spec.postponed_ms or now_ms)
         # A ticket lottery (draw) may have moved too, which is restricted once people have entered it.
         if (
             spec.draw != old_spec.draw
             and (view := await self._queries.event(event.id))
             and view.counters.has_entries
         ):
-            _raise_first_fault(check_entered_draw(event, spec, now_ms))
+            raise_first_fault(check_entered_draw(event, spec, now_ms))
         if old_spec.series:
             spec = replace(spec, series=edited_occurrence(old_spec.series, old_spec, spec))
         is_refundable = (
             spec.payment
-            and spec.starts_local != old_spec.starts_local
+            and (spec.starts_local, spec.postponed_ms) != (old_spec.starts_local, old_spec.postponed_ms)
             and _affects_ticket_holders(old_spec, spec)
         )
         # A full refund is offered only if the event has at least one registration.
@@ -202,27 +248,47 @@ class RescheduleOperations:
         EVENTS,
         "A read-only preview for `rescheduleEvent`, with the same refusals.",
         scope=Scope.READ,
-        query=(
-            QueryParam(
-                "starts_at", "The new start, as local time. Default: the present one.", {"type": "string"}
-            ),
-            QueryParam(
-                "ends_at", "The new end, as local time. Default: the length stays.", {"type": "string"}
-            ),
-        ),
+        query=NEW_TIME_PARAMS,
         returns="What would follow",
         problems=(*_PROBLEMS, "invalid_body"),
     )
-    async def impact(self, cached_event: CachedEvent, query: Query) -> RescheduleImpact:
-        if not await self._submitter.gateway.has_rules(cached_event.partition, Fix.RESCHEDULING.since):
+    async def impact(self, request: HttpRequest, cached_event: CachedEvent, query: Query) -> RescheduleImpact:
+        body = RescheduleBody(
+            query.get("starts_at", cached_event.event.spec.starts_local), query.get("ends_at")
+        )
+        return await self.impact_of(cached_event, body, request.language)
+
+    @Operation(
+        "GET",
+        f"{_POSTPONE_PATH}-impact",
+        "getPostponeImpact",
+        "Read the impact of postponing an event",
+        EVENTS,
+        "A read-only preview for `postponeEvent`, with the same refusals.",
+        scope=Scope.READ,
+        returns="What would follow",
+        problems=(*_PROBLEMS, Refusal.NOT_OPEN),
+    )
+    async def postpone_impact(self, request: HttpRequest, cached_event: CachedEvent) -> RescheduleImpact:
+        return await self.impact_of(cached_event, PostponeBody(), request.language)
+
+    async def impact_of(
+        self, cached_event: CachedEvent, body: RescheduleBody | PostponeBody, language: str
+    ) -> RescheduleImpact:
+        """Preview a request. Raises `Problem`."""
+        has_rules = partial(self._submitter.gateway.has_rules, cached_event.partition)
+        if not await has_rules(
+            (Fix.POSTPONEMENT if isinstance(body, PostponeBody) else Fix.RESCHEDULING).since
+        ):
             raise Problem("upgrade_in_progress")
         event = cached_event.event
         old_spec = cached_event.event.spec
         now_ms = self._clock.now_ms()
-        spec = await self._new_spec(
-            event, RescheduleBody(query.get("starts_at", old_spec.starts_local), query.get("ends_at"))
+        spec = await self._new_spec(event, body)
+        shift_minutes = (
+            total_shift_minutes(event, spec) if await has_rules(Fix.MESSAGES_FOLLOW_EVENT.since) else 0
         )
-        rescheduled_event = replace(event, spec=spec, moves=Moves(rescheduled_ms=now_ms))
+        rescheduled_event = replace(event, spec=spec, moves=Moves(now_ms, shift_minutes=shift_minutes))
         moved_row_keys = set(moved_rows(old_spec, spec))
         impact = RescheduleImpact(
             event_out(rescheduled_event, self._links.event_page(event.id), full=True),
@@ -230,10 +296,14 @@ class RescheduleOperations:
             slots=sum(row.count - len(row.closed) for row in spec.slot_rows if row.key in moved_row_keys),
             sale_deadlines=len(_sale_deadlines(spec) - _sale_deadlines(old_spec)),
         )
+        if isinstance(body, RescheduleBody):
+            messages = [record.value for record in await self._messages.of_event(event)]
+            impact.times = list(moved_times(event, rescheduled_event, messages, language, now_ms))
+            earlier = rescheduled(old_spec, spec.starts_local, spec.ends_local, now_ms, opens_earlier=True)
+            if opens_ms := first_earlier_opening_ms(spec, earlier):
+                impact.earlier_sale_at = format_timestamp(max(opens_ms, now_ms))
         if spec.starts_local != old_spec.starts_local:
-            # `returning` means that buyers may cancel their own tickets.
-            hours = {step.hours for step in spec.refund_steps} | {spec.returning_until}
-            impact.cancellation_deadlines = len(hours - {None}) if spec.returning else 0
+            impact.cancellation_deadlines = len(cancellation_hours(spec))
             impact.reminders = sum(due_ms > now_ms for due_ms in spec.reminders_ms())
         if spec.ends_local != old_spec.ends_local:
             impact.helper_links = len(await self._helper_links.links_following_event(event))
@@ -285,6 +355,8 @@ class RescheduleOperations:
                 if progress.waits <= _WAITS_MAX
                 else None
             )
+        if progress.after < 0:
+            await self._messages.set_aside_missed(cached_event.event)
         page = await self._queries.registrations(Filter(context.event, SEATED), progress.after, _PAGE_SIZE)
         if not page:
             return None
@@ -299,20 +371,24 @@ class RescheduleOperations:
         return 0
 
 
-def _validate_new_times(old_spec: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
+def _validate_new_times(event: Event, body: RescheduleBody, now_ms: int) -> EventSpec:
     """Validate the requested times, and return the spec with them. Raises `Problem`."""
+    old_spec = event.spec
+    opens_earlier = bool(body.open_sale_earlier) or event.status is EventStatus.DRAFT
     # Without a requested end, the start stands in for it, and only faults of the start count.
     requested = Day("", body.starts_at, body.ends_at or body.starts_at)
     faults = check_period("", requested, old_spec.time_zone)
-    _raise_first_fault(fault for fault in faults if body.ends_at or fault.field == "starts_local")
+    raise_first_fault(fault for fault in faults if body.ends_at or fault.field == "starts_local")
     try:
         _, default_end = shifted_times(
             old_spec, time_between(old_spec.starts_local, body.starts_at), old_spec.time_zone
         )
-        spec = rescheduled(old_spec, body.starts_at, body.ends_at or default_end, now_ms)
+        spec = rescheduled(
+            old_spec, body.starts_at, body.ends_at or default_end, now_ms, opens_earlier=opens_earlier
+        )
     except (OverflowError, ValueError):
         raise invalid_body(FieldFault("/starts_at", "time_out_of_range", {"given": body.starts_at})) from None
-    _raise_first_fault(check_spec(spec))
+    raise_first_fault(check_spec(spec))
     if old_spec.days and body.ends_at not in (None, default_end):
         raise invalid_body(FieldFault("/ends_at", "follows_days"))
     if spec.ends_ms() <= now_ms:
@@ -323,7 +399,7 @@ def _validate_new_times(old_spec: EventSpec, body: RescheduleBody, now_ms: int) 
     return spec
 
 
-def _raise_first_fault(faults: Iterable[Fault]) -> None:
+def raise_first_fault(faults: Iterable[Fault]) -> None:
     for fault in faults:
         pointer = "/ends_at" if fault.field == "ends_local" else "/starts_at"
         raise invalid_body(FieldFault(pointer, fault.code, fault.params))
@@ -331,6 +407,8 @@ def _raise_first_fault(faults: Iterable[Fault]) -> None:
 
 def _affects_ticket_holders(old_spec: EventSpec, new_spec: EventSpec) -> bool:
     """Whether the change affects ticket holders. If all tickets are for slots, only moved slots count."""
+    if old_spec.postponed_ms != new_spec.postponed_ms:
+        return True
     has_new_time = (old_spec.starts_local, old_spec.ends_local) != (
         new_spec.starts_local,
         new_spec.ends_local,
@@ -339,5 +417,4 @@ def _affects_ticket_holders(old_spec: EventSpec, new_spec: EventSpec) -> bool:
 
 
 def _sale_deadlines(spec: EventSpec) -> set[int | None]:
-    windows = (*spec.windows, *(ticket_type.window for ticket_type in spec.categories))
-    return {at_ms for window in windows if window for at_ms in (window.opens_ms, window.closes_ms)}
+    return {at_ms for _, window in sale_windows(spec) for at_ms in (window.opens_ms, window.closes_ms)}

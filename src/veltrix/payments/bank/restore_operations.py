@@ -87,7 +87,7 @@ class RestoreOperations:
             payment_terms is not None
             and payment_terms.transfer is not None
             and event.created_ms < restore.restored_ms
-            and restore.backup_ms < event.spec.ends_ms()
+            and restore.backup_ms < event.spec.effective_end_ms()
             and is_recent
             and not await self._restores.has_statement(event, restore)
         )

@@ -292,7 +292,7 @@ class BookingActions:
         ]
         if active and not cancellable:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-        not_ended = [booked for booked in cancellable if now_ms < booked.event.spec.ends_ms()]
+        not_ended = [booked for booked in cancellable if not booked.event.spec.has_ended(now_ms)]
         if cancellable and not not_ended:
             raise Problem(Refusal.EVENT_ENDED.value)
         context.progress.parts = [(booked.registration.id, 0) for booked in not_ended]

@@ -25,7 +25,7 @@ from veltrix.commands.booked_occurrences import (
     total_amount_due,
     without_cancelled_events,
 )
-from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
+from veltrix.commands.calendar_sequence import calendar_entries, latest_sequence
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.mail.kinds import NoticeKind
@@ -34,14 +34,12 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import was_paid
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.passes import pass_terms_of
-from veltrix.domain.slots.schedule import party_schedule, scheduled_for
+from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.encoding.requested_files import missing_files_text
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.ical import calendar_periods
 from veltrix.formatting.mail_cards import EventCard, dates_card, event_deadline, event_time
 from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.formatting.slot_labels import ticket_kind_label
-from veltrix.formatting.venues import join_url_for
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
@@ -253,21 +251,7 @@ class BookingMails:
         ):
             cached = await self._event_cache.latest(registration.event)
             sequence = await latest_sequence(self._queries, cached)
-            # Calendar programs use the iCalendar UID and SEQUENCE to update an existing entry.
-            uid, sequence = entry_identity(registration.id, None, decrypted.person, sequence)
-            event = cached.event
-            join_url = join_url_for(cached.event, registration)
-            periods = calendar_periods(event.spec, uid, party_schedule(event.spec, registration))
-            entries += [
-                CalendarEntry(
-                    replace(event, spec=period_spec),
-                    period_uid,
-                    sequence,
-                    is_cancelled or status not in ACTIVE,
-                    join_url,
-                )
-                for period_uid, period_spec, is_cancelled in periods
-            ]
+            entries += calendar_entries(cached.event, registration, None, decrypted.person, sequence)
         return entries
 
     async def _payment_mail(

@@ -389,17 +389,18 @@ class PassVisits:
         if status is EventStatus.CANCELLED or _is_cancelled_after_transfer(spec, ticket):
             return await self._return_visit(record, visit)
         visit_pass = await self._current_pass(record)
-        # It is too late to cancel the ticket. Check once more at the end, in case the occurrence is
-        # cancelled.
-        if status is EventStatus.ENDED or (visit_pass is not None and now_ms >= spec.starts_ms()):
-            return 0 if now_ms >= spec.ends_ms() else spec.ends_ms()
+        # It is too late to cancel the ticket. Watch it for as long as its occurrence may be called off.
+        if status is EventStatus.ENDED or (visit_pass is not None and spec.has_begun(now_ms)):
+            until_ms = spec.ends_ms() + (0 if ticket.checked_in() else limits.RESCHEDULE_UNATTENDED_MS)
+            return 0 if until_ms <= now_ms else until_ms
         if ticket.status in ACTIVE and not _covers(visit_pass, ticket):
             if not await self._cancel_ticket(record, ticket, occurrence):
                 return now_ms
             return await self._return_visit(record, visit)
-        if now_ms >= spec.ends_ms():
+        if spec.has_ended(now_ms):
             return 0
-        return spec.ends_ms() if ticket.event == visit.date else min(now_ms + _POLL_MS, spec.ends_ms())
+        ends_ms = now_ms + limits.DAY_MS if spec.postponed_ms else spec.ends_ms()
+        return ends_ms if ticket.event == visit.date else min(now_ms + _POLL_MS, ends_ms)
 
     async def _current_ticket(self, visit: Visit) -> Registration | None:
         """The registration that has the visit's ticket now, after any transfers and rebookings."""

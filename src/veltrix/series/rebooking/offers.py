@@ -10,6 +10,7 @@ movements. A legacy job then makes the move, and cannot carry the old prices ove
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any, Final, Protocol
 
 from msgspec import UNSET, UnsetType
@@ -43,9 +44,6 @@ from veltrix.series.records import Series, SeriesStore
 from veltrix.web.problems import Problem, refusal_params
 from veltrix.web.requests import HttpRequest
 
-_CANDIDATES_MAX: Final = 60
-"""How many upcoming occurrences are searched for room."""
-_OFFERS_MAX: Final = 20
 _ATTEMPTS_MAX: Final = 20
 """How often a holder can try to rebook to the same occurrence."""
 _UNSUCCESSFUL: Final = frozenset({JobStatus.FAILED, JobStatus.STOPPED})
@@ -128,9 +126,14 @@ class Rebookings:
         *,
         by_staff: bool = False,
         target_id: str | None = None,
+        month: str = "",
+        limit: int = limits.SERIES_DATES_MAX,
+        searched: int | None = None,
     ) -> list[EventView] | None:
-        """The next occurrences with room for the registration, at any entry time; None if it cannot be
-        rebooked at all. With `target_id`, only that occurrence is considered, however far ahead it is."""
+        """The occurrences with room for the registration, at any entry time; None if it cannot be rebooked.
+
+        `target_id`, `month` (YYYY-MM) and a number of `searched` occurrences restrict the search.
+        """
         now_ms = self._ports.clock.now_ms()
         series = await self.series_if_allowed(registration, event, by_staff=by_staff)
         # `visit` is set if the registration was booked with a multi-visit pass.
@@ -142,26 +145,37 @@ class Rebookings:
         email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
         allows_duplicate = by_staff and not series.only_together
         offers = list[EventView]()
-        # The empty key stands for keeping the tickets' current entry times.
-        slot_keys = ["", *(slot.key for slot in entry_times(event.spec, registration))]
         for occurrence in [
             occurrence
             for occurrence in upcoming_occurrences(series, now_ms)
             if occurrence.event and occurrence.event != event.id and target_id in (None, occurrence.event)
-        ][:_CANDIDATES_MAX]:
+            if occurrence.starts.startswith(month)
+        ][:searched]:
+            await asyncio.sleep(0)  # a file-based ledger never suspends
             view = await self._ports.queries.event(occurrence.event)
             if (
                 view is not None
-                and any(_has_room_for(view, registration, now_ms, slot_key) for slot_key in slot_keys)
+                and any(
+                    has_room_for(view, registration, now_ms, slot_key)
+                    for slot_key in ("", *(slot.key for slot in entry_times(view.event.spec, registration)))
+                )
                 and await self._policy_allows(view, event, registration, by_staff=by_staff)
                 and await self._rules_can_move(registration, occurrence.event)
                 and (allows_duplicate or not await self._is_registered(occurrence.event, email))
             ):
                 offers.append(view)
-            if len(offers) == _OFFERS_MAX:
+            if len(offers) == limit:
                 break
         # An empty list would present a course as rebookable, although it has no occurrence to offer.
         return offers if offers or not series.only_together else None
+
+    async def months(self, event: Event) -> set[str]:
+        """The months (YYYY-MM) in which the event's series has upcoming occurrences."""
+        series = (
+            await self._store.get_cached(event.organizer, event.spec.series.id) if event.spec.series else None
+        )
+        upcoming = upcoming_occurrences(series, self._ports.clock.now_ms()) if series else []
+        return {occurrence.starts[:7] for occurrence in upcoming}
 
     async def find_replacement(self, organizer: str, registration: Registration) -> Registration | None:
         """The registration that replaced this one by rebooking."""
@@ -252,7 +266,7 @@ class Rebookings:
         """
         job = await self._earlier_job(registration, event, target_id)
         if job is None and any(
-            _has_room_for(view, registration, self._ports.clock.now_ms(), slot)
+            has_room_for(view, registration, self._ports.clock.now_ms(), slot)
             for view in await self.alternatives(
                 registration, event, by_staff=not by_link, target_id=target_id
             )
@@ -390,7 +404,7 @@ def _may_rebook(
         return False
     if by_staff or series.changeable_until is None:
         return by_staff
-    return now_ms < event.spec.starts_ms() - series.changeable_until * 3_600_000
+    return event.spec.schedule_time_ms(now_ms) < event.spec.starts_ms() - series.changeable_until * 3_600_000
 
 
 def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
@@ -399,14 +413,19 @@ def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
     return [slot for slot in event_slots(spec) if timed.issubset(slot.row.categories)] if timed else []
 
 
-def _has_room_for(view: EventView, registration: Registration, now_ms: int, slot_key: str) -> bool:
+def has_room_for(view: EventView, registration: Registration, now_ms: int, slot_key: str) -> bool:
     """Return whether an occurrence is published, has not started, and has room for all tickets.
 
     `slot_key` selects a different entry time; "" keeps each ticket's current time slot.
     """
     spec = view.event.spec
     tickets = registration.active_tickets()
-    if view.event.status not in PUBLISHED_STATUSES or spec.starts_ms() <= now_ms or view.waiting:
+    if (
+        view.event.status not in PUBLISHED_STATUSES
+        or spec.postponed_ms
+        or spec.has_begun(now_ms)
+        or view.waiting
+    ):
         return False
     # Take each ticket from its capacities (pools) and its slot. A negative rest means that one is too small.
     free_by_key = {pool.key: pool.free for pool in view.pools}

@@ -39,6 +39,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Outcome, Refusal
 from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.rules_versions import Since
+from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import if_rebooked, statement_of
 from veltrix.encoding.encryption import DateBefore, EntryBefore, Person, PersonalData
 from veltrix.jobs.runner import AnyJobContext
@@ -223,9 +224,10 @@ class Replacements:
         body = _request_body(old, decrypted, person, target.event.spec)
         body.payment = _payment_method(old, target.event.spec, self._ports.clock.now_ms()) or UNSET
         body.invoice = buyer or UNSET
+        old_start = scheduled_for(old, old_event.spec).starts_local
         envelope = await self._register.build_envelope(
             request, target, body, Source.ORGANIZER, person.locale,
-            instead_of=DateBefore(old_event.spec.starts_local, person.booked_with_others(old)),
+            instead_of=DateBefore(old_start, person.booked_with_others(old)),
             entry_before=await self._calendar_entry(old, person),
         )  # fmt: skip
         await self._submitter.mail_limit.mark_rebooking(envelope, old)

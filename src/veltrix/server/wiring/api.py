@@ -72,7 +72,6 @@ from veltrix.payments.online.webhook_monitor import WebhookMonitor
 from veltrix.payments.operations import ManualPaymentOperations
 from veltrix.payments.payment_operations import PaymentOperations
 from veltrix.planning.inputs import Setup
-from veltrix.printing.designs import PrintDesigns
 from veltrix.printing.layouts import PrintLayouts
 from veltrix.printing.previews import PrintPreviewOperations
 from veltrix.printing.print_data import AttendeePrintData
@@ -180,6 +179,8 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
             features.jobs.runner,
             base.stores.series,
             series.updates,
+            base.event_cache,
+            features.rescheduling,
         ),
         RebookingOperations(base.links, series.rebooking),
         features.bookings.operations,
@@ -294,12 +295,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
     """Lists, exports, printing, reports and imports."""
     people, isolation = base.people, base.isolation
     print_data = AttendeePrintData(base.ports.queries, base.signer, people, base.registration_rows)
-    designs = PrintDesigns(
-        base.ports.documents,
-        base.ports.clock,
-        base.ports.entropy,
-        base.signer,
-    )
+    designs = features.print_designs
     layouts = PrintLayouts(base.stores.brandings, features.images)
     reports = ReportOperations(people)
     return [
@@ -408,7 +404,7 @@ def _plans(base: Foundation, features: Features) -> PlanOperations:
         account = await base.stores.payment_accounts.current_account(organizer)
         if account and (rate := base.settings.current.provider_rates.get(account.provider)):
             setup = setup.with_provider(rate.buyers_per_s)
-        _, budget = await features.bulk.messages.backlog.route(organizer)
+        _, budget = await features.messages.backlog.route(organizer)
         return replace(setup, mail_budget=budget)
 
     return PlanOperations(
@@ -487,7 +483,7 @@ def _mail_accounts(base: Foundation, features: Features) -> list[object]:
             features.mails.inboxes,
         ),
         MailForecastOperations(
-            base.ports.clock, notification.deliveries, features.bulk.messages.backlog, features.jobs.runner
+            base.ports.clock, notification.deliveries, features.messages.backlog, features.jobs.runner
         ),
     ]
 
@@ -495,7 +491,7 @@ def _mail_accounts(base: Foundation, features: Features) -> list[object]:
 def _messages(base: Foundation, features: Features) -> list[object]:
     """Organizers' messages to attendees."""
     notification = base.notification
-    sender = features.bulk.messages
+    sender = features.messages
     return [
         MessageOperations(
             base.ports,
@@ -528,6 +524,7 @@ def _jobs(base: Foundation, features: Features) -> list[object]:
         ),
         bulk.days,
         features.rescheduling,
+        features.code_repairs,
         bulk.slots,
         AttendanceOperations(base.ports.queries, base.ports.vault),
         bulk.exports,

@@ -68,17 +68,21 @@ from veltrix.console.series.tabs import SeriesTabs
 from veltrix.console.setup.blank_forms import BlankFormPages
 from veltrix.console.setup.copies import CopyPages
 from veltrix.console.setup.opening import OpeningPages
+from veltrix.console.setup.rescheduling import PostponePages
 from veltrix.console.setup.series_updates import LaterDatePages
 from veltrix.console.setup.settings import SettingsPages
 from veltrix.console.setup.share import SharePages
 from veltrix.console.setup.translations import TranslationPages
 from veltrix.console.tickets.hall_pages import HallPages
+from veltrix.console.tickets.inactive_codes import InactiveCodePages
 from veltrix.console.tickets.page import TicketPages
 from veltrix.console.tickets.slot_pages import SlotPages
 from veltrix.console.tickets.vat import VatPages
 from veltrix.door.access import DoorAccess
 from veltrix.jobs.runner import JobRunner
 from veltrix.messaging.direct_mails import DirectMailer
+from veltrix.organizers.record_copies import RecordCopier
+from veltrix.records.store import RecordStore
 from veltrix.server.wiring.foundation import Foundation
 
 _PAGES: Final = (
@@ -93,7 +97,8 @@ _PAGES: Final = (
     SeriesTabs,
     SeriesOptionPages,
     NewEventPages,
-    CopyPages,
+    PostponePages,
+    InactiveCodePages,
     LaterDatePages,
     OpeningPages,
     BlankFormPages,
@@ -148,7 +153,13 @@ class Console:
     """The handlers of the organizers' web console, including OpenID sign-in if a provider is configured."""
 
     def __init__(
-        self, base: Foundation, sign_ins: SignIns, door: DoorAccess, mailer: DirectMailer, jobs: JobRunner
+        self,
+        base: Foundation,
+        sign_ins: SignIns,
+        door: DoorAccess,
+        mailer: DirectMailer,
+        jobs: JobRunner,
+        copier: RecordCopier,
     ) -> None:
         provider = base.identity_provider
         console = _console_pages(base, sign_ins, jobs)
@@ -195,6 +206,7 @@ class Console:
             helpers,
             BoxOfficePages(console, base.ports.queries, base.links, base.stores.payment_accounts, devices),
             *([] if openid is None else [openid]),
+            CopyPages(console, copier),
             *(pages(console) for pages in _PAGES),
         ]
 
@@ -241,4 +253,5 @@ def _console_pages(base: Foundation, sign_ins: SignIns, jobs: JobRunner) -> Cons
         base.mail_states,
         jobs,
         has_rules,
+        RecordStore(base.ports.documents, base.signer, base.ports.entropy, "outdated-translation", str),
     )

@@ -27,6 +27,7 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
         features.passes.visits.reaction,
         features.wallet_updates.reaction,
         features.invitations.reviews.reaction,
+        features.code_repairs.reaction,
         base.billing.reconciler.reaction,
         base.billing.cancelled_events.reaction,
         Reaction(

@@ -31,9 +31,6 @@ from veltrix.jobs.files import TemporaryFiles
 from veltrix.jobs.runner import JobKind, JobRunner
 from veltrix.messaging.bounce_inboxes import BounceInboxes
 from veltrix.messaging.bounces import BounceHandler
-from veltrix.messaging.message_sending import MessageSender
-from veltrix.messaging.past_attendees import PastAttendees
-from veltrix.messaging.series_recipients import SeriesRecipients
 from veltrix.organizers.bulk.actions import BulkActions
 from veltrix.organizers.bulk.day_operations import DayOperations
 from veltrix.organizers.bulk.exports import ExportJobs
@@ -42,8 +39,10 @@ from veltrix.organizers.bulk.rescheduling import RescheduleOperations
 from veltrix.organizers.bulk.slot_operations import SlotOperations
 from veltrix.organizers.bulk.tags import TagChanges
 from veltrix.organizers.bulk.ticket_discontinuation import TicketDiscontinuation
+from veltrix.organizers.code_repairs import CodeRepairs
 from veltrix.organizers.images import ImageOperations
 from veltrix.organizers.privacy.answer_retention import AnswerRetention
+from veltrix.organizers.record_copies import RecordCopier
 from veltrix.organizers.websites import WebsiteOperations
 from veltrix.payments.bank.refund_files import RefundFiles
 from veltrix.payments.bank.refund_list import BankRefundList
@@ -59,6 +58,7 @@ from veltrix.payments.online.test_mode_cleanup import TestModeCleanup
 from veltrix.payments.online.unaccounted_work import UnaccountedWork
 from veltrix.payments.online.unresolved_refunds import UnresolvedRefundIndex
 from veltrix.payments.sales_pauses import SalesPauses
+from veltrix.printing.designs import PrintDesigns
 from veltrix.records.bookings import rebooking_records
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.registrations.corrections import CorrectionOperations
@@ -86,14 +86,17 @@ from veltrix.series.rebooking.rebooking_legacy import FindBuyer, LegacyRebooking
 from veltrix.series.rebooking.replacement import Replacements
 from veltrix.series.records import SeriesStore
 from veltrix.series.update_mails import SeriesUpdateMails
+from veltrix.series.update_recipients import UpdateRecipients
 from veltrix.series.updates import SeriesUpdates
 from veltrix.server.wiring.answer_files import AnswerFiles
 from veltrix.server.wiring.console import Console
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.server.wiring.invitations import InvitationParts
+from veltrix.server.wiring.messages import message_sender
 from veltrix.server.wiring.tasks import TaskParts
 from veltrix.site.tickets.resend_tickets import queue_ticket_resend
 from veltrix.site.tickets.wallet_updates import WalletUpdates
+from veltrix.tasks.change_tasks import ChangeTaskFinder
 
 
 class JobParts:
@@ -247,6 +250,7 @@ class SeriesParts:
         invoices: InvoiceService,
         refund_files: RefundFiles,
         alerts: LowBookingAlerts | None,
+        copier: RecordCopier,
     ) -> None:
         store = base.stores.series
         runner = jobs.runner
@@ -260,8 +264,7 @@ class SeriesParts:
             jobs.requests,
         )
         self.generator = OccurrenceGenerator(
-            base.ports.queries,
-            base.ports.clock,
+            base.ports,
             base.stores.brandings,
             base.record_webhooks,
             runner,
@@ -270,17 +273,16 @@ class SeriesParts:
             self.pass_sync,
             alerts,
             base.stores.retries,
+            copier,
         )
         self.updates = SeriesUpdates(
             base.ports.queries,
-            base.ports.vault,
             base.ports.clock,
-            base.links,
             base.event_cache,
             base.stores.announced_refunds,
             runner,
             self.generator,
-            mails.series,
+            UpdateRecipients(base.ports, base.links, base.event_cache, mails.series),
             base.stores.message_barriers,
         )
         self.rebooking = _rebookings(
@@ -390,7 +392,7 @@ class BookingParts:
 
 
 class BulkParts:
-    """Jobs that work on many registrations: bulk actions, exports, imports and messages."""
+    """Jobs that work on many registrations: bulk actions, exports and imports."""
 
     def __init__(
         self,
@@ -448,7 +450,6 @@ class BulkParts:
                 base.ports, base.settings, base.links, base.submitter, base.stores.locks, base.state, register
             ),
         )
-        self.messages = _message_sender(base, runner)
 
 
 class InvoiceHandlers:
@@ -509,11 +510,13 @@ class Features:
             base.ports.vault, base.signer, base.event_cache, base.stores.series, base.booked_occurrences
         )
         self.door_access = _door_access(base, self.door_tickets)
-        self.console = _console(base, self.door_access, self.mails, self.jobs.runner)
+        copier = self._build_copier(base)
+        self.console = _console(base, self.door_access, self.mails, self.jobs.runner, copier)
         alerts = None if self.console is None else self.console.low_booking_alerts
         self.bank_refunds = BankRefundParts(base, self.mails, self.invoices)
+        refund_files = self.bank_refunds.files
         self.series = SeriesParts(
-            base, self.jobs, self.mails, self.registrations, self.invoices, self.bank_refunds.files, alerts
+            base, self.jobs, self.mails, self.registrations, self.invoices, refund_files, alerts, copier
         )
         self.passes = PassParts(base, self.registrations)
         self.bookings = BookingParts(
@@ -529,12 +532,7 @@ class Features:
             self.bookings.email_sync,
             base.stores.answer_files,
         )
-        self.online_payments = payments = _online_payments(base, self.mails)
-        stores = base.stores.unaccounted, base.stores.retries
-        pauses = SalesPauses(base.ports.queries, base.event_cache, base.system_commands, base.stores.restores)
-        self.payment_takeover = PaymentTakeover(base.ports, base.signer, payments, pauses, *stores)
-        self.unaccounted = UnaccountedWork(base.ports, payments, self.payment_takeover, *stores)
-
+        payments = self._build_payments(base)
         self.door_lists = DoorListOperations(
             base.ports.queries, base.ports.clock, base.signer, self.door_tickets
         )
@@ -550,13 +548,27 @@ class Features:
         )
         register = self.registrations.register_without_invoice
         self.bulk = BulkParts(base, self.jobs, self.exports, self.online_payments, register, self.door_access)
-        self.invitations = InvitationParts(base, self.jobs.runner, self.mails.mailer, self.bulk.messages)
+        self.invitations = InvitationParts(base, self.jobs.runner, self.mails.mailer, self.messages)
         self.answer_deletion = _answer_retention(base, self.jobs, self.invitations)
         self.invoice_handlers = InvoiceHandlers(
             base, self.jobs, self.registrations, self.invoices, self.images, payments.statements
         )
         self.rescheduling = self._build_rescheduling(base)
         self.tasks = self._build_tasks(base)
+
+    def _build_payments(self, base: Foundation) -> OnlinePayments:
+        self.online_payments = payments = _online_payments(base, self.mails)
+        stores = base.stores.unaccounted, base.stores.retries
+        pauses = SalesPauses(base.ports.queries, base.event_cache, base.system_commands, base.stores.restores)
+        self.payment_takeover = PaymentTakeover(base.ports, base.signer, payments, pauses, *stores)
+        self.unaccounted = UnaccountedWork(base.ports, payments, self.payment_takeover, *stores)
+        return payments
+
+    def _build_copier(self, base: Foundation) -> RecordCopier:
+        ports = base.ports
+        self.messages = message_sender(base, self.jobs.runner)
+        self.print_designs = PrintDesigns(ports.documents, ports.clock, ports.entropy, base.signer)
+        return RecordCopier(ports.clock, base.event_cache, self.messages, self.print_designs.copy)
 
     def _build_rescheduling(self, base: Foundation) -> RescheduleOperations:
         return RescheduleOperations(
@@ -569,9 +581,13 @@ class Features:
             self.series.generator,
             self.door_access,
             self.wallet_updates.count,
+            self.messages,
         )
 
     def _build_tasks(self, base: Foundation) -> TaskParts:
+        self.code_repairs = CodeRepairs(
+            base.stores.reactions, base.signer, base.event_cache, base.submitter, base.system_commands
+        )
         return TaskParts(
             base,
             self.jobs.runner,
@@ -580,6 +596,7 @@ class Features:
             self.invoices.details,
             self.mails.inboxes,
             self.console,
+            ChangeTaskFinder(base.ports.clock, self.messages.records, self.code_repairs.repairs),
         )
 
     def job_kinds(self) -> list[JobKind[Any, Any]]:
@@ -600,7 +617,7 @@ class Features:
             bulk.slots.job_kind,
             bulk.exports.job_kind,
             bulk.imports.job_kind,
-            bulk.messages.job_kind,
+            self.messages.job_kind,
             self.answer_deletion.job_kind,
             *self.invitations.job_kinds,
             self.invoice_handlers.exports.job_kind,
@@ -662,30 +679,6 @@ def _invoices(base: Foundation) -> InvoiceService:
         base.billing.prefixes,
         keys,
         base.billing.reconciler,
-    )
-
-
-def _message_sender(base: Foundation, runner: JobRunner) -> MessageSender:
-    notification = base.notification
-    past_attendees = PastAttendees(
-        base.ports.queries,
-        base.ports.vault,
-        base.ports.clock,
-        base.signer,
-        base.event_cache,
-        notification,
-        base.people,
-    )
-    return MessageSender(
-        base.ports,
-        base.links,
-        base.event_cache,
-        base.submitter.random_bytes,
-        notification,
-        base.people,
-        runner,
-        past_attendees,
-        SeriesRecipients(base.ports, base.signer, base.stores.series),
     )
 
 
@@ -788,5 +781,7 @@ def _rebookings(
     )
 
 
-def _console(base: Foundation, door: DoorAccess, mails: MailParts, jobs: JobRunner) -> Console | None:
-    return None if base.sign_ins is None else Console(base, base.sign_ins, door, mails.mailer, jobs)
+def _console(
+    base: Foundation, door: DoorAccess, mails: MailParts, jobs: JobRunner, copier: RecordCopier
+) -> Console | None:
+    return None if base.sign_ins is None else Console(base, base.sign_ins, door, mails.mailer, jobs, copier)

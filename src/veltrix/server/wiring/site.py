@@ -391,7 +391,12 @@ def address_pages(base: Foundation, features: Features, pages: Pages) -> list[ob
     mailer = features.mails.mailer
     actions = features.registrations.actions
     finder = TicketFinder(
-        base.ports.queries, base.ports.vault, base.ports.clock, base.links, _transferred_tickets(base)
+        base.ports.queries,
+        base.ports.vault,
+        base.ports.clock,
+        base.links,
+        _transferred_tickets(base),
+        base.orders,
     )
     return [
         EmailChangeOperations(
@@ -431,7 +436,7 @@ def address_pages(base: Foundation, features: Features, pages: Pages) -> list[ob
 
 
 def _announcements(base: Foundation, features: Features) -> HolderAnnouncements:
-    return HolderAnnouncements(base.links, features.bulk.messages.pins, base.notification.previews)
+    return HolderAnnouncements(base.links, features.messages.pins, base.notification.previews)
 
 
 def _transferred_tickets(base: Foundation) -> TransferredTickets:

@@ -17,6 +17,7 @@ from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.server.wiring.console import Console
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.tasks.announcer import NewsAnnouncer
+from veltrix.tasks.change_tasks import ChangeTaskFinder
 from veltrix.tasks.event_tasks import EventTaskFinder
 from veltrix.tasks.notifier import TaskNotifier
 from veltrix.tasks.operations import TaskOperations
@@ -40,6 +41,7 @@ class TaskParts:
         invoice_details: InvoiceDetailsOperations,
         inboxes: BounceInboxes,
         console: Console | None,
+        changes: ChangeTaskFinder,
     ) -> None:
         ports, stores = base.ports, base.stores
         self.restores = RestoreOperations(
@@ -61,6 +63,7 @@ class TaskParts:
             invoice_details,
             stores.restores,
             stores.answer_files,
+            changes,
         )
         events = EventTaskFinder(
             ports,

@@ -47,7 +47,7 @@ class Announcement(NamedTuple):
 
 def public_announcements(event: Event, fmt: Formatter) -> list[Announcement]:
     """Return recent changes for the public, without previous values or an invitation-only event's note."""
-    since_ms = fmt.now_ms - limits.CHANGE_SHOWN_DAYS * limits.DAY_MS
+    since_ms = event.spec.schedule_time_ms(fmt.now_ms) - limits.CHANGE_SHOWN_DAYS * limits.DAY_MS
     recent = [change for change in event.changes if change.had_registrations and change.at_ms > since_ms]
     return [
         announcement._replace(instead="", body="" if event.spec.invited_only else announcement.body)

@@ -252,6 +252,8 @@ def cancellation_policy_text(
 ) -> str:
     """The cancellation policy as text: deadline and refund. A free event states only a deadline. For a
     `course`, the first occurrence determines the policy."""
+    if spec.postponed_ms:
+        return ""
     deadline_ms = spec.cancellation_deadline_ms()
     refund_steps = current_refund_terms(spec)
     text = texts(language, "pages")
@@ -287,7 +289,7 @@ def bank_transfer_is_late(spec: EventSpec, now_ms: int) -> bool:
 
     The start is irrelevant when buying a multi-visit pass, or joining a multi-day event that has begun.
     """
-    if spec.days and spec.starts_ms() <= now_ms:
+    if spec.days and spec.has_begun(now_ms):
         return False
     return not spec.sells_passes and now_ms > spec.starts_ms() - limits.TRANSFER_TAKES_MS
 

@@ -278,7 +278,7 @@ class RegistrationViewBuilder:
         spec = self._event.spec
         deadline_ms = self._registration.hold_deadline_ms
         deadline = deadline_ms and (
-            deadline_ms < spec.ends_ms(),
+            deadline_ms < spec.effective_end_ms(),
             self._fmt.deadline(deadline_ms, spec.time_zone),
         )
         public_attributes = {name: value for name, value in vars(self).items() if name[0] != "_"}
@@ -356,7 +356,7 @@ class RegistrationViewBuilder:
         registration, event = self._registration, self._event
         is_over = event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
         is_lost = registration.status is RegistrationStatus.EXPIRED or self._is_released_as_suspicious()
-        if not is_lost or is_over or self._now_ms >= event.spec.ends_ms():
+        if not is_lost or is_over or event.spec.postponed_ms or event.spec.has_ended(self._now_ms):
             return ""
         return self._text["apply_again" if registration.approved else "order_again"]
 
@@ -375,10 +375,11 @@ class RegistrationViewBuilder:
         """
         spec = self._event.spec
         is_cancelled = self._event.status is EventStatus.CANCELLED
-        return not is_cancelled and spec.ends_ms() <= self._now_ms < extended_to_last_slot(spec).ends_ms()
+        last_slot_end_ms = extended_to_last_slot(spec).ends_ms()
+        return not is_cancelled and spec.effective_end_ms() <= self._now_ms < last_slot_end_ms
 
     def _hold_ends_ms(self) -> int:
-        return min(self._registration.pay_by_ms or 0, self._event.spec.ends_ms())
+        return min(self._registration.pay_by_ms or 0, self._event.spec.effective_end_ms())
 
     def _awaits_payment(self) -> bool:
         """Whether the tickets are held until they are paid."""
@@ -537,7 +538,7 @@ class RegistrationViewBuilder:
             heading = texts(self._language, "pages")["entry"]["won"]
         if registration.is_application:
             return self._application_status(heading)
-        is_past = status is RegistrationStatus.CONFIRMED and event.spec.ends_ms() <= self._now_ms
+        is_past = status is RegistrationStatus.CONFIRMED and event.spec.has_ended(self._now_ms)
         has_ended = is_past or (event.status is EventStatus.ENDED and status in ACTIVE)
         if has_ended and not self._has_late_slots():
             return status, text["status_over"], ""
@@ -779,7 +780,7 @@ class RegistrationViewBuilder:
             transfer = bank_transfer_view(
                 spec, registration, order_of(registration), statement, deadline_ms, fmt
             )
-        is_over = self._now_ms >= spec.ends_ms() or self._event.status is EventStatus.ENDED
+        is_over = spec.has_ended(self._now_ms) or self._event.status is EventStatus.ENDED
         starts = [occurrence.event.spec.starts_local for occurrence in self.summed_occurrences]
         payer_note_key = "back_rest_to_payer" if statement.own_minor else "back_to_payer"
         return view._replace(

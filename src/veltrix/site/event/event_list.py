@@ -22,7 +22,14 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus, Text
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.formatting.ical import build_calendar_entry, calendar_days, new_calendar, utc_datetime
+from veltrix.formatting.formats import postponed_text
+from veltrix.formatting.ical import (
+    build_calendar_entry,
+    calendar_days,
+    new_calendar,
+    postponement_label,
+    utc_datetime,
+)
 from veltrix.formatting.markdown import markdown_to_text
 from veltrix.formatting.schedules import describe_days
 from veltrix.organizers.websites import WebsiteOperations
@@ -144,7 +151,7 @@ class PublicEventListPages:
         series_rows = await self._series_rows(request, organizer)
         if not views and not series_rows:
             await self._require_public_event(organizer)
-        upcoming = [view for view in views if view.event.spec.ends_ms() > self._clock.now_ms()]
+        upcoming = [view for view in views if not view.event.spec.has_ended(self._clock.now_ms())]
         rows = [self._series_card(request, series_row) for series_row in series_rows]
         for index, view in enumerate(upcoming):
             branding = request.branding
@@ -177,7 +184,9 @@ class PublicEventListPages:
             starts=event.spec.starts_local,
             url=f"/e/{event.organizer}/{event.spec.slug}",
             title=page_view.title,
-            when=schedule.brief
+            when=postponed_text(fmt.language)
+            if event.spec.postponed_ms
+            else schedule.brief
             if schedule
             else fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True),
             place=event_venue(event.spec, fmt.language).title,
@@ -218,7 +227,7 @@ class PublicEventListPages:
         organizers = []
         for organizer in candidates:
             if await self._series_rows(request, organizer) or any(
-                view.event.spec.ends_ms() > now_ms for view in await self._listed_events(organizer)
+                not view.event.spec.has_ended(now_ms) for view in await self._listed_events(organizer)
             ):
                 name = (await self._brandings.find(organizer, "")).name
                 organizers.append((organizer, name or organizer))
@@ -263,7 +272,7 @@ class PublicEventListPages:
         calendar.add("refresh-interval", _REFRESH_INTERVAL, {"VALUE": "DURATION"})
         calendar.add("x-published-ttl", "PT1H")
         for view in views:
-            if view.event.spec.ends_ms() > oldest_ms:
+            if view.event.spec.effective_end_ms() > oldest_ms:
                 calendar.subcomponents += self._calendar_entries(request, view)
         return _calendar_response(calendar)
 
@@ -286,7 +295,12 @@ class PublicEventListPages:
         description = markdown_to_text(spec.description.best(language)) if spec.description else None
         for uid, day, cancelled in calendar_days(spec, event.id):
             entry = build_calendar_entry(
-                title, venue, (day.starts_ms(), day.ends_ms()), url, cancelled=cancelled
+                title,
+                venue,
+                (day.starts_ms(), day.ends_ms()),
+                url,
+                cancelled=cancelled,
+                postponed=postponement_label(spec, language),
             )
             if description is not None:
                 entry.add("description", description)

@@ -9,10 +9,8 @@ The event list, the calendar feeds and the booking page also look up occurrences
 
 from __future__ import annotations
 
-import re
-from calendar import monthrange
 from collections.abc import Sequence
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, datetime
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -23,9 +21,8 @@ from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import AppliedCode, TicketChoice, first_step, quote
 from veltrix.domain.money.transfer_calendar import offers_transfer
-from veltrix.formatting.formats import local_day
+from veltrix.formatting.formats import local_day, postponed_text
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.locales import calendar_headings
 from veltrix.formatting.venues import place_or_online
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
@@ -44,6 +41,7 @@ from veltrix.series.slugs import series_path
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.site.common.event_summary import RemoteTimes, remote_times
 from veltrix.site.common.event_view import EventPageView, event_view
+from veltrix.site.common.month_calendar import month_calendar, requested_month
 from veltrix.site.common.page_cache import RenderedPage
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.ticket_types import TicketTypeView, free_by_pool
@@ -52,11 +50,9 @@ from veltrix.texts import texts
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
-from veltrix.web.url_repair import lenient_query
 
 _PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
 _PUBLIC_OR_ENDED: Final = _PUBLIC_STATUSES | {EventStatus.ENDED}
-_MONTH: Final = re.compile(r"[12]\d{3}-(?:0[1-9]|1[0-2])", re.ASCII)
 _NEXT_SHOWN_MAX: Final = 5
 """How many of the next occurrences determine the page's metadata and its common time and venue."""
 _NEXT_LISTED_MAX: Final = 3
@@ -120,7 +116,7 @@ class SeriesPages:
             partial(self._render, request, organizer, series_id, series),
             fresh_s=limits.SERIES_PAGE_FRESH_S,
             sources=(series, request.branding),
-            query=_month_or_default(lenient_query(request.scope).get("month", ""), ""),
+            query=requested_month(request),
         )
 
     async def _render(
@@ -227,23 +223,14 @@ class SeriesPages:
     ) -> dict[str, Any]:
         """Template variables for the calendar of the requested month, by default that of the next free
         occurrence."""
-        language = self._pages.language(request)
         months = [occurrence.starts[:7] for occurrence in upcoming]
         default_month = min(months, default=f"{local_day(now_ms, series.zone):%Y-%m}")
         default_month = next_events[0].event.spec.starts_local[:7] if next_events else default_month
-        month = _month_or_default(lenient_query(request.scope).get("month", ""), default_month)
-        first_day = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
+        month = requested_month(request) or default_month
+        in_month = [occurrence for occurrence in upcoming if occurrence.starts.startswith(month)]
         return {
-            "month": self._pages.formatter(request).month(first_day),
-            "days": _calendar_days(first_day),
-            "by_day": await self._by_day(
-                request,
-                [occurrence for occurrence in upcoming if occurrence.starts.startswith(month)],
-                course_state,
-            ),
-            "weekdays": calendar_headings(language),
-            "before": f"{first_day - timedelta(days=1):%Y-%m}" if min(months, default=month) < month else "",
-            "after": f"{first_day + timedelta(days=31):%Y-%m}" if max(months, default=month) > month else "",
+            "calendar": month_calendar(month, months, self._pages.formatter(request)),
+            "by_day": await self._by_day(request, in_month, course_state),
         }
 
     async def _last_occurrence(self, series: Series) -> EventView:
@@ -275,7 +262,7 @@ class SeriesPages:
             return False
         # `series.template` holds the event settings from which the occurrences are created.
         url_means_series = event.spec.slug == series.template["slug"] and not has_choices
-        if not (url_means_series or now_ms >= event.spec.ends_ms()) or not active_occurrences(series, now_ms):
+        if not (url_means_series or event.spec.has_ended(now_ms)) or not active_occurrences(series, now_ms):
             return False
         last = await self._load_event(series.dates[-1])
         return last is not None and last.event.status is not EventStatus.DRAFT
@@ -390,7 +377,7 @@ class SeriesPages:
         if not occurrences or not is_finite(series.calendar, series.zone):
             return False
         last = await self._load_event(max(occurrences, key=lambda occurrence: occurrence.starts))
-        return last is not None and last.event.spec.ends_ms() <= self._clock.now_ms()
+        return last is not None and last.event.spec.has_ended(self._clock.now_ms())
 
     async def _by_day(
         self, request: HttpRequest, occurrences: Sequence[Occurrence], course_state: str
@@ -480,6 +467,8 @@ class SeriesPages:
             note = words["series_full"]
         if view.event.status is EventStatus.CANCELLED:
             note = words["several_called_off"]
+        elif spec.postponed_ms:
+            note = postponed_text(language)
         fmt = self._pages.formatter(request)
         zone = spec.time_zone
         venue = spec.localized(self._pages.preferred_languages(request)).venue
@@ -527,17 +516,6 @@ def with_series_title(
 def common_value(values: Sequence[str]) -> str:
     """The value if all are equal; otherwise empty."""
     return values[0] if len(set(values)) == 1 else ""
-
-
-def _month_or_default(requested: str, default: str) -> str:
-    """The requested month (YYYY-MM) if it is valid; otherwise the default."""
-    return requested if _MONTH.fullmatch(requested) else default
-
-
-def _calendar_days(month: date) -> list[int]:
-    """The days of a month, from the Monday of its first week; 0 stands for a day of the month before."""
-    first_weekday, days = monthrange(month.year, month.month)
-    return [0] * first_weekday + list(range(1, days + 1))
 
 
 def course_price(

@@ -199,7 +199,7 @@ class OrderPageBuilder:
             menu=menu,
             # The "friend" dialog is for attendees whose mail has bounced ("unreached").
             dialogs=frozenset(dialogs | {"friend"} if self._sections["unreached"] else dialogs),
-            ends_ms=self._event.spec.ends_ms(),
+            ends_ms=self._event.spec.effective_end_ms(),
             spots=ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._fmt.language)
             if shows_seats
             else "",

@@ -88,7 +88,7 @@ def combined_view(offers: Sequence[DateOffer], now_ms: int) -> EventView:
     # Base the view on the first date, preferring one that is on sale and has not begun.
     base_view = min(
         chosen or offers,
-        key=lambda offer: (bool(offer.page.closed), offer.view.event.spec.starts_ms() <= now_ms),
+        key=lambda offer: (bool(offer.page.closed), offer.view.event.spec.has_begun(now_ms)),
     ).view
     # For counters, `or_` takes the maximum per key and `and_` the minimum. A slot is as full as on the
     # fullest chosen date or, if none is chosen, as on the emptiest date.

@@ -175,7 +175,7 @@ class PassSections:
             is_restored = event.status is EventStatus.CANCELLED or not consumes_visit(registration)
             if is_restored and all(use.id != visit.id for use in pass_state(visit_pass).uses):
                 note = words["card_visit_again"]
-            elif is_restored and self._clock.now_ms() < event.spec.ends_ms():
+            elif is_restored and not event.spec.has_ended(self._clock.now_ms()):
                 note = words["card_visit_back"]
             elif visit.spent:
                 note = words["card_visit_spent"]

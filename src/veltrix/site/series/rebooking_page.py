@@ -7,29 +7,29 @@ the buyer can claim the money back instead.
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Any
 
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookingLookup, is_same_person
 from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import ACTIVE
+from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import if_decided, statement_of
-from veltrix.formatting.slot_labels import slot_label
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.vault import Vault
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.actions import RegistrationOperations
-from veltrix.series.occupancy import occupancy_of
-from veltrix.series.rebooking.offers import Rebookings, entry_times
+from veltrix.series.rebooking.offers import Rebookings
 from veltrix.series.rebooking.replacement import due_again_minor
 from veltrix.site.common.pages import Pages
 from veltrix.site.registration.refund_status import RefundStatus
 from veltrix.site.registration.registration_page import RegistrationRenderer
+from veltrix.site.series.date_choice import date_choice
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
@@ -63,10 +63,10 @@ class RebookingSections:
     ) -> dict[str, Any] | None:
         """Return the template data for rebooking, or None if there is nothing to show.
 
-        - `dates`: the alternative occurrences, as (event id, start, free seats).
+        - `dates`: the first alternative occurrence, if any.
         - `instead`: the start and link of the replacement, if the order was already rebooked.
         - `why`: the reason why rebooking is impossible.
-        - `times` and `time`: the entry time slots to choose from, and the key of the current slot.
+        - `choice`: the `DateChoice`, only for the dialog.
         - `same_refunds`: whether the refund deadlines stay, instead of moving with the date.
         """
         # `access.seat` is set for a link to a single ticket, which may not rebook the whole order.
@@ -76,7 +76,11 @@ class RebookingSections:
             return {"dates": [], "instead": replacement, "why": ""}
         if reason := await self._refusal_reason(request, access):
             return {"dates": [], "instead": None, "why": reason, "series": ""}
-        alternatives = await self._rebookings.alternatives(access.registration, access.cached_event.event)
+        is_dialog = request.scope["path"].rstrip("/").endswith("/date")
+        searched = None if is_dialog else limits.ORDER_PAGE_DATES_SEARCHED
+        alternatives = await self._rebookings.alternatives(
+            access.registration, access.cached_event.event, limit=1, searched=searched
+        )
         language = self._pages.language(request)
         event = access.cached_event.event
         series_path = "" if event.spec.series is None else f"/e/{event.organizer}/{event.spec.series.id}"
@@ -89,32 +93,21 @@ class RebookingSections:
             allowed_series = await self._rebookings.series_if_allowed(access.registration, event)
             reason = "" if allowed_series else texts(language, "pages")["date_not"]
             return {"dates": [], "instead": None, "why": reason, "series": series_path}
-        zone = event.spec.time_zone
         fmt = self._pages.formatter(request)
-        entry_slots = entry_times(event.spec, access.registration)
-        current_slots = {ticket.slot for ticket in access.registration.tickets()}
-        # If the tickets have time slots, the time is chosen separately, so each date shows only its day.
-        format_start = partial(fmt.day, weekday=True) if current_slots != {UNSET} else fmt.when
-        dates = [
-            (
-                occurrence.event.id,
-                format_start(occurrence.event.spec.starts_ms(), zone, short=True),
-                occupancy_of(occurrence).free,
-            )
-            for occurrence in alternatives
-        ]
+        choice = None
+        if alternatives and is_dialog:
+            choice = await date_choice(self._rebookings, request, access, alternatives[0], fmt)
         due_minor = due_again_minor(event, access.registration)  # refunded money must be paid again
         due = fmt.money(due_minor, access.registration.seats[0].currency) if due_minor else ""
         refunds_from_ms = await self._rebookings.replacements.refunds_from_ms(
             access.registration, access.cached_event.event
         )
         return {
-            "dates": dates,
+            "dates": alternatives,
             "instead": None,
             "why": "",
             "due": due,
-            "times": [(slot.key, slot_label(event.spec, slot, fmt)) for slot in entry_slots],
-            "time": next((slot.key for slot in entry_slots if slot.key in current_slots), ""),
+            "choice": choice,
             "same_refunds": refunds_from_ms is not None,
             "series": series_path,
         }
@@ -145,7 +138,7 @@ class RebookingSections:
         )
         if replacement is None or not await is_same_person(self._vault, access.registration, replacement):
             return None
-        spec = (await self._event_cache.find(replacement.event)).event.spec
+        spec = scheduled_for(replacement, (await self._event_cache.find(replacement.event)).event.spec)
         when = self._pages.formatter(request).when(spec.starts_ms(), spec.time_zone)
         return when, self._signer.link(replacement.id, replacement.holder)
 

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.slots.schedule import has_only_cancelled_days
+from veltrix.formatting.formats import postponed_text
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.schedules import Schedule, describe_days
 from veltrix.formatting.venues import is_joined_by_link
@@ -47,7 +48,7 @@ def event_facts(spec: EventSpec, fmt: Formatter, *, is_cancelled: bool = False) 
         hours = texts(fmt.language, "pages")["first_day_from"].format(time=fmt.time(starts_ms, zone))
     if venue.is_remote:
         hours += f" {fmt.zone(starts_ms, zone)}"
-    return EventFacts(
+    facts = EventFacts(
         *fmt.tile(starts_ms, zone),
         date,
         hours,
@@ -59,3 +60,8 @@ def event_facts(spec: EventSpec, fmt: Formatter, *, is_cancelled: bool = False) 
         is_joined_by_link(spec),
         has_only_cancelled_days(spec),
     )
+    if spec.postponed_ms:
+        return facts._replace(
+            month="", date=postponed_text(fmt.language), hours="", schedule=None, remote=None
+        )
+    return facts

@@ -18,6 +18,7 @@ from veltrix.formatting.ical import (
     build_calendar_entry,
     calendar_periods,
     new_calendar,
+    postponement_label,
     utc_datetime,
 )
 from veltrix.formatting.sanitizing import sanitize_multiline
@@ -94,6 +95,7 @@ class TicketDownloads:
                 (period.starts_ms(), period.ends_ms()),
                 self._links.event_page(tickets.event.id),
                 cancelled=cancelled,
+                postponed=postponement_label(spec, language),
                 join_url=join_url_for(tickets.event, access.registration),
             )
             entry.add("uid", period_uid)
@@ -175,7 +177,9 @@ class TicketDownloads:
 
         def ticket_times(number: int) -> str:
             spec = scheduled_for(registration, tickets.event.spec, [number])
-            return list_days(spec.days, spec.time_zone, fmt) or format_event_time(spec, language)
+            return list_days(
+                () if spec.postponed_ms else spec.days, spec.time_zone, fmt
+            ) or format_event_time(spec, language)
 
         return {
             "title": sanitize_multiline(page_view.title),

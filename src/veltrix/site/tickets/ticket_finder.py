@@ -23,11 +23,12 @@ from veltrix.domain.orders.registration import ACTIVE, PaymentState, Registratio
 from veltrix.domain.rules.billing import invoices_of
 from veltrix.domain.statement import orders_statement
 from veltrix.encoding.encryption import KeyedHashes
-from veltrix.ports.event_query import PUBLISHED, EventQuery
+from veltrix.ports.event_query import PUBLISHED, EventOrder, EventQuery
 from veltrix.ports.paging import find_events
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
+from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.site.common.transferred_tickets import OrderPart, TransferredTickets, current_events
 from veltrix.web.links import Links
@@ -68,7 +69,9 @@ class TicketFinder:
         clock: Clock,
         link_builder: Links,
         transferred: TransferredTickets,
+        orders: OrderRows,
     ) -> None:
+        self._orders = orders
         self._queries = queries
         self._vault = vault
         self._clock = clock
@@ -188,10 +191,16 @@ class TicketFinder:
         return self._current_events[organizer]
 
     async def _load_current_events(self, organizer: str) -> list[_CurrentEvent]:
-        query = EventQuery(
+        """Return the events that are recent, upcoming or postponed, and those that still owe money."""
+        recent = EventQuery(
             organizer, PUBLISHED, ends_after_ms=self._clock.now_ms() - limits.MY_TICKETS_KEPT_MS
         )
-        events = [view.event async for view in find_events(self._queries, query)]
+        events = [view.event async for view in find_events(self._queries, recent)]
+        unsettled, _ = await self._orders.events_needing_attention(organizer)
+        older = EventQuery(
+            organizer, PUBLISHED, EventOrder.ID, ids={*unsettled} - {event.id for event in events}
+        )
+        events += [view.event async for view in find_events(self._queries, older)]
         keys = await self._vault.keys([event.hash_key for event in events]) if events else {}
         return [
             _CurrentEvent(event.id, KeyedHashes(keys[event.hash_key]))

@@ -83,7 +83,7 @@ class TicketPage:
             link=tickets.access.link,
             single=tickets.access.seat,
             zone=spec.time_zone,
-            ends_ms=extended_to_last_slot(spec).ends_ms(),
+            ends_ms=extended_to_last_slot(spec).effective_end_ms(),
             is_live=awaits_check_in or tickets.view.is_pending,
             version=registration.version,
             wallets=wallets_for_device(request.headers, self._settings.current.wallets),
@@ -141,4 +141,4 @@ def is_today(event: Event, now_ms: int) -> bool:
     today = format_iso_local(now_ms, spec.time_zone)[:10]
     day = spec.current_day(now_ms) or Day("", spec.starts_local, spec.ends_local)
     begun = today >= day.starts_local[:10] or now_ms >= day.starts_ms(spec.time_zone) - _LEAD_TIME_MS
-    return begun and now_ms < day.ends_ms(spec.time_zone)
+    return begun and not spec.postponed_ms and now_ms < day.ends_ms(spec.time_zone)

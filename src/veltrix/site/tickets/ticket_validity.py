@@ -9,7 +9,7 @@ from typing import NamedTuple
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.slots.schedule import as_scheduled, has_only_cancelled_days, party_schedule
-from veltrix.formatting.formats import local_day
+from veltrix.formatting.formats import local_day, postponed_text
 from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
 
@@ -43,6 +43,8 @@ def ticket_validity(spec: EventSpec, type_keys: Collection[str], fmt: Formatter)
     if has_only_cancelled_days(spec):
         cancelled = texts(fmt.language, "formats")["days"]["cancelled"]
         return TicketValidity("", "", cancelled.format(day=fmt.when(starts_ms, zone, short=True)))
+    if spec.postponed_ms:
+        return TicketValidity("", "", postponed_text(fmt.language))
     if next_day := spec.current_day(fmt.now_ms):
         starts = next_day.starts_local
         return TicketValidity(starts[:10], fmt.time(starts, zone), fmt.when(starts, zone, short=True))

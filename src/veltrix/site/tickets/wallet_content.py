@@ -37,7 +37,7 @@ def pass_content(
     spec = as_scheduled(extended_to_last_slot(event.spec), schedule)
     day = spec.current_day(now_ms)
     starts_ms = spec.starts_ms() if day is None else day.starts_ms(spec.time_zone)
-    return WalletPassContent(
+    content = WalletPassContent(
         registration=registration.id,
         ticket_number=ticket.number,
         holder=next(
@@ -59,6 +59,7 @@ def pass_content(
         change=_last_change(event, schedule, language),
         schedule=" ".join(entry.period.key for entry in schedule) if event.spec.has_own_schedules else "",
     )
+    return content._replace(starts_at="", ends_at="", day_ends_at="") if spec.postponed_ms else content
 
 
 def _last_change(event: Event, schedule: Sequence[ScheduleEntry], language: str) -> str:

@@ -352,7 +352,8 @@ class WalletUpdates:
     async def _expires_ms(self, event: str) -> int:
         """Return when an event's records expire: once the event can no longer be rescheduled."""
         spec = (await self._event_cache.latest(event)).event.spec
-        return max(spec.ends_ms(), self._ports.clock.now_ms()) + limits.RESCHEDULE_AFTER_END_MS
+        kept_ms = limits.POSTPONED_RETENTION_MS if spec.postponed_ms else limits.RESCHEDULE_UNATTENDED_MS
+        return max(spec.ends_ms(), self._ports.clock.now_ms()) + kept_ms
 
     async def _upsert_pass(
         self,

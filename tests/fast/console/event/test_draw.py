@@ -76,7 +76,7 @@ async def test_draw_settings_lock_after_first_entry_and_survive_other_edits():
         await ada.open(f"{base}/draw")
         await draw.enter()
         assert "can no longer be changed" in await ada.send({"draw": "", "draw_beacon": "1"})
-        for part, fields in {"details": {"title": "Final"}, "waitlist": {"waitlist": "5"}}.items():
+        for part, fields in {"details": {"description": "Final"}, "waitlist": {"waitlist": "5"}}.items():
             await ada.open(f"{base}/{part}")
             assert "Saved" in await ada.send(fields)
         assert (await event_of(platform, draw.event))["draw"] == before
@@ -117,7 +117,11 @@ async def test_a_copy_has_a_draw_of_its_own():
         event = await event_of(platform, draw.event)
         ada = await sign_in()
         await ada.open(f"/console/events/{draw.event}/copy")
-        fields = {"title": "Again", "begins": event["starts_at"][:16], "ends": event["ends_at"][:16]}
+        fields = {
+            "title": event["title"]["values"]["en"],
+            "begins": event["starts_at"][:16],
+            "ends": event["ends_at"][:16],
+        }
         assert re.search(r'<input[^>]*name="draw_closes"[^>]*aria-invalid', await ada.send(fields))
         typed, closes_ms = await in_hours(platform, draw.event, 2)
         await ada.send(fields | {"draw_closes": typed})

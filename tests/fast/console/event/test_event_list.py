@@ -86,7 +86,9 @@ def test_sale_status_combines_windows_of_event_and_ticket_types():
     """Extras that do not admit a person are ignored."""
 
     def sale(status="open", windows=(), categories=()):
-        event = SimpleNamespace(status=status, windows=windows, categories=categories or [stub_ticket_type()])
+        event = SimpleNamespace(
+            status=status, postponed_at=None, windows=windows, categories=categories or [stub_ticket_type()]
+        )
         return sale_of(event, NOW_MS)
 
     assert sale() == ("open", 0)

@@ -7,9 +7,9 @@ MESSAGE_SCHEDULES = ({"when": "before_start", "hours": 24}, {"when": "at", "time
 
 
 async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
-    """The copy is 21 days later, so sale windows, check-in lists and scheduled messages move by 21 days.
+    """The copy is 21 days and an hour later, and so are sale windows, check-in lists and messages.
 
-    They keep their local hour. Other settings, such as `passing_on` (allow ticket transfers), are unchanged.
+    Other settings, such as `passing_on` (allow ticket transfers), are unchanged.
     """
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
@@ -41,6 +41,7 @@ async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
         code = f"code.{old['access_codes'][0]['id']}"
         times = {"begins": "2031-04-10T20:00", "ends": "2031-04-11T01:00"}
         await ada.send({"title": "Again", "messages": "1", code: "NEW"} | times, path)
+        await ada.confirm_translations()
         assert ada.page.url.query == b"done=copied", ada.page.text
         new = (await platform.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
         assert (new["slug"], new["status"], new["starts_at"]) == ("again", "draft", "2031-04-10T20:00")
@@ -48,8 +49,8 @@ async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
             ("Friends", "NEW"),
             ("", "x"),
         ]
-        assert new["windows"][0]["opens_at"] == "2031-01-31T08:00:00.000Z"
-        assert new["check_in_lists"][0]["opens_at"] == "2031-04-10T16:00:00.000Z", (
+        assert new["windows"][0]["opens_at"] == "2031-01-31T09:00:00.000Z"
+        assert new["check_in_lists"][0]["opens_at"] == "2031-04-10T17:00:00.000Z", (
             "daylight saving time starts between the two dates"
         )
         unchanged = ("categories", "pools", "form", "passing_on")
@@ -58,7 +59,7 @@ async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
         assert branding.items() <= copied_branding.items()
         messages = (await platform.organizer.get(f"/v1/events/{new['id']}/messages")).json()["items"]
         assert sorted(message["sends_at"] for message in messages) == [
-            "2031-03-22T08:00:00.000Z",
+            "2031-03-22T09:00:00.000Z",
             "2031-04-09T18:00:00.000Z",
         ]
 

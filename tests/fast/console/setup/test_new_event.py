@@ -14,7 +14,7 @@ from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.console.opening import SELLER
 from veltrix.console.common.forms import slugify
-from veltrix.console.setup.event_presets import PRESETS, kept_translations
+from veltrix.console.setup.event_presets import PRESETS
 from veltrix.console.setup.new_event import build_event_body, convert_legacy_form, parse_start_and_end
 from veltrix.texts import CONSOLE_LANGUAGES, texts
 
@@ -209,9 +209,13 @@ async def test_editing_a_default_text_drops_its_default_translations():
         await ada.send(NEW_EVENT_FORM | languages | {"kind": "conference", "price": "199", "at_door": "1"})
         path = ada.page.url.path
         await ada.open(f"{path}/settings/details")
-        await ada.send({"description": "Bring a laptop.", "q1.label": "T-shirt"})
+        review = await ada.send({"description": "Bring a laptop.", "q1.label": "T-shirt"})
+        await ada.send(form_of(review))
         editor = form_of(await ada.open(f"{path}/tickets?edit=t-reduced"))
-        await ada.send({name: "Maps" if text == "Reduced" else text for name, text in editor.items()})
+        review = await ada.send(
+            {name: "Maps" if text == "Reduced" else text for name, text in editor.items()}
+        )
+        await ada.send(form_of(review))
         created = (await platform.organizer.get(f"/v1/events/{path.split('/')[3]}")).json()
         maps = next(ticket_type for ticket_type in created["categories"] if ticket_type["key"] == "reduced")
         changed = created["description"], created["form"]["questions"][1]["label"], maps["title"]
@@ -221,8 +225,6 @@ async def test_editing_a_default_text_drops_its_default_translations():
             {"en": "Maps"},
         ]
         assert created["form"]["questions"][0]["label"]["values"].keys() == {"en", "de"}
-    custom = {"default": "en", "values": {"en": "Maps", "de": "Karten"}}
-    assert kept_translations(custom, "Maps!") == {"de": "Karten"}
 
 
 async def test_the_next_event_has_the_vat_and_payment_of_the_last():

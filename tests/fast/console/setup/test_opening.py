@@ -225,6 +225,7 @@ async def test_draft_with_code_batches_can_be_previewed_and_copied():
         await ada.open(path)
         times = {"begins": "2031-04-10T20:00", "ends": "2031-04-11T01:00"}
         await ada.send({"title": "Again"} | times, path)
+        await ada.confirm_translations()
         assert ada.page.url.query == b"done=copied", ada.page.text
         stored = (await platform.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
         assert [(batch["key"], batch["count"]) for batch in stored["code_batches"]] == [("press", 3)]

@@ -31,7 +31,8 @@ async def test_programme_table_is_saved_sorted_with_translations_and_without_emp
             "r2.title": "Dinner", "r2.time": "19:00", "r2.details": "Ship",
             "r3.title": "", "r3.time": "", "r3.details": "",
         }  # fmt: skip
-        assert "Saved." in await member.send(form_input, f"/console/events/{event}/programme")
+        await member.send(form_input, f"/console/events/{event}/programme")
+        assert "Saved." in await member.confirm_translations()
         programme = (await platform.public.get(f"/v1/events/{event}")).json()["programme"]
         assert [item["title"]["values"][item["title"]["default"]] for item in programme] == [
             "Welcome",

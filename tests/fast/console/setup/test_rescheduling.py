@@ -36,7 +36,7 @@ async def test_confirmation_lists_everything_that_moves_with_the_event():
         )
         assert 'name="sure"' not in page and "aria-invalid" in page
         page = await submit_without_confirming(browser, path, **ONE_HOUR_LATER)
-        for line in "6 time slots move", "1 booking gets", "1 helper link", "1 reminder", "1 calendar":
+        for line in "Visit", "1 booking gets", "1 helper link", "Reminder", "1 calendar":
             assert line in page
         assert (await event_client.slot_starts())["visit/2"] == "2031-10-04T19:30"
         await browser.send(ONE_HOUR_LATER)
@@ -125,7 +125,7 @@ async def test_event_that_ended_long_ago_cannot_be_moved_or_cancelled():
     """Fifteen days after the event is too late, whereas the previous test succeeds after 13."""
     async with running_console() as (platform, _, sign_in):
         event_client = await open_event_client(platform)
-        await event_client.buy()
+        await event_client.scan(await event_client.buy())
         wall_clock.move_to("2031-10-19T10:00")
         await settle()
         browser = await sign_in()

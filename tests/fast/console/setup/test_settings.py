@@ -120,6 +120,7 @@ async def test_legacy_form_saves_all_its_settings_at_once():
         current = await read_event(platform, event)
         await ada.open(f"{path}/details")
         await ada.send(fields_of(current) | changed | {"version": str(current["version"])}, path)
+        await ada.confirm_translations()
         assert ada.page.url.query == b"done=saved"
         saved = await read_event(platform, event)
         assert saved["title"]["values"] == {"de": "Großes Fest", "en": "Party"}

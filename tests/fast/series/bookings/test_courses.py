@@ -476,9 +476,7 @@ async def test_cancelled_course_date_can_be_rebooked_to_an_added_date():
         added_event = (await dates_of(platform, series))[-1]["event"]
 
         async def offered_events():
-            return re.findall(
-                r'<option value="(evt_\w+)"', (await platform.public.get(f"/r/{links[1]}/date")).text
-            )
+            return re.findall(r"date=(evt_\w+)", (await platform.public.get(f"/r/{links[1]}/date")).text)
 
         assert await eventually(offered_events) == [added_event]
         assert "/date?" not in (await platform.public.get(f"/r/{links[2]}")).text

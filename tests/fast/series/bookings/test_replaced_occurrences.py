@@ -59,7 +59,7 @@ async def pay_and_replace_last_date(platform, paid_minor):
     last_link = dates[-1]["link"]
 
     async def is_added_date_offered():
-        return f'<option value="{added_event}"' in (await platform.public.get(f"/r/{last_link}/date")).text
+        return f"date={added_event}" in (await platform.public.get(f"/r/{last_link}/date")).text
 
     await eventually(is_added_date_offered)
     rebooked = await submit_date_change(platform, last_link, added_event)

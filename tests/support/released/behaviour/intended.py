@@ -9,6 +9,11 @@ INTENDED = [
     ExpectedChange(
         "Rules 14 decide unless the operator pins 13.", field=r".*\.rules_version", before=13, today=14
     ),
+    ExpectedChange(
+        "The description lists the refusal of a postponed event.",
+        field=r".*\.responses\.409\.description",
+        today=lambda text: "`event_postponed`" in text,
+    ),
 ]
 """The accepted differences.
 

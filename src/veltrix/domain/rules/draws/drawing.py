@@ -171,7 +171,7 @@ def continue_draw(context: Context, body: ContinuePromotions) -> StepResult:
 def is_drawing(event: Event, now_ms: int) -> bool:
     """Whether `continue_draw` has something to do."""
     is_revealed = event.draw is not None and event.draw.revealed_ms is not None
-    return is_revealed and event.has_pending_draw and now_ms < event.spec.ends_ms()
+    return is_revealed and event.has_pending_draw and not event.spec.has_ended(now_ms)
 
 
 def _decide_next(context: Context, max_entries: int) -> StepResult:

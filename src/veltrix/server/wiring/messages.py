@@ -1,0 +1,33 @@
+"""Builds the sender of organizers' messages."""
+
+from __future__ import annotations
+
+from veltrix.jobs.runner import JobRunner
+from veltrix.messaging.message_sending import MessageSender
+from veltrix.messaging.past_attendees import PastAttendees
+from veltrix.messaging.series_recipients import SeriesRecipients
+from veltrix.server.wiring.foundation import Foundation
+
+
+def message_sender(base: Foundation, runner: JobRunner) -> MessageSender:
+    notification = base.notification
+    past_attendees = PastAttendees(
+        base.ports.queries,
+        base.ports.vault,
+        base.ports.clock,
+        base.signer,
+        base.event_cache,
+        notification,
+        base.people,
+    )
+    return MessageSender(
+        base.ports,
+        base.links,
+        base.event_cache,
+        base.submitter.random_bytes,
+        notification,
+        base.people,
+        runner,
+        past_attendees,
+        SeriesRecipients(base.ports, base.signer, base.stores.series),
+    )
