@@ -164,6 +164,7 @@ class Fix(Enum):
     ANY_PRICE_STEP = 13, "passes and changes of date at any price step"
     REFUND_RELEASES_BUYER = 13, "no new charge for a refunded buyer when the new holder changes the date"
     CHECKOUT_PAYS_TICKETS_FIRST = 14, "online payments that cover transferred tickets before later add-ons"
+    DONATION_IS_NO_TICKET = 14, "donations that use up no limit and need no draw or approval"
     POSTPONEMENT = 14, "postponing without a date, and moving an unattended event for 90 days"
     MESSAGES_FOLLOW_EVENT = 14, "scheduled messages that move with their event"
     OCCURRENCE_SPANS_SLOTS = 14, "dates of a series that start with their first slot"

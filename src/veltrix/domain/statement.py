@@ -424,7 +424,7 @@ def if_cancelled(event: Event, registration: Registration, numbers: Set[int], no
     """Return the registration as it would be if its holder cancelled these tickets now."""
     registration = _with_day_refunds(event, registration)
     after = _settled_copy(event, registration)
-    if all(ticket.number in numbers for ticket in registration.tickets()):
+    if all(ticket.number in numbers for ticket in registration.tickets_and_donations()):
         after.status = RegistrationStatus.CANCELLED
     else:
         after.seats = tuple(

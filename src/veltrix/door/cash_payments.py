@@ -152,7 +152,9 @@ class DoorPaymentOperations:
     async def _may_reverse(self, key: ApiKey, event: Event, registration: Registration) -> bool:
         """Whether the caller may reverse the last payment. Reversing another device's needs refund rights."""
         rights = await self._access.rights(key)
-        if rights.may_refund and rights.covers_sold_tickets(event.spec, registration, registration.tickets()):
+        if rights.may_refund and rights.covers_sold_tickets(
+            event.spec, registration, registration.tickets_and_donations()
+        ):
             return True
         # Find the devices that recorded this registration's payments, oldest first. Each change in the
         # history lists its movements of money as `entries`.

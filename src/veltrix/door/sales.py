@@ -250,7 +250,7 @@ class DoorSaleOperations:
         )
         link_rights = await self._access.rights(request.organizer_key)
         may_sell = link_rights.may_sell and link_rights.covers_sold_tickets(
-            cached_event.event.spec, registration, registration.tickets()
+            cached_event.event.spec, registration, registration.tickets_and_donations()
         )
         may_undo = may_sell and took_all_payments and cached_event.event.status is not EventStatus.CANCELLED
         return _SaleRights(may_print=caller in (seller, *cashiers), may_undo=may_undo)

@@ -142,7 +142,7 @@ class WalkInOperations:
         offered = [
             ticket_type.key
             for ticket_type in spec.categories
-            if ticket_type.addon_to is None and ticket_type.admits and not ticket_type.hidden
+            if ticket_type.is_for_people and not ticket_type.hidden
         ]
         if body.category not in offered:
             faults.append(FieldFault("/category", "wrong_value", {"expected": ", ".join(offered)}))

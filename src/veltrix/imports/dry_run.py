@@ -133,4 +133,7 @@ class DryRun:
             return Person()
         row_filter = Filter(self._event_state.event.id, frozenset(ACTIVE), person)
         registrations = await self._queries.registrations(row_filter, after=-1, limit=limits.PAGE_MAX_ROWS)
-        return Person(len(registrations), sum(len(registration.tickets()) for registration in registrations))
+        return Person(
+            len(registrations),
+            sum(len(registration.tickets_and_donations()) for registration in registrations),
+        )

@@ -157,7 +157,9 @@ class OrderFinder:
             if child is None or child.account is UNSET or child.account.origin != parent.id:
                 return False
             tickets = [ticket for ticket in child.seats if ticket.addon is UNSET]
-            nodes.append(_Node(child, tree_index, parent, _map_ticket_numbers(tickets, parent.tickets())))
+            nodes.append(
+                _Node(child, tree_index, parent, _map_ticket_numbers(tickets, parent.tickets_and_donations()))
+            )
         return True
 
 

@@ -216,9 +216,7 @@ def _unanswered(
     # with a filter, which sales ignore, and for registrations or add-ons, which could count twice.
     if question.asked_with:
         admission_types = {
-            ticket_type.key
-            for ticket_type in event.spec.categories
-            if ticket_type.addon_to is None and ticket_type.admits
+            ticket_type.key for ticket_type in event.spec.categories if ticket_type.is_for_people
         }
         if (
             ticket_type_filter

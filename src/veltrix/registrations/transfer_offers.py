@@ -304,7 +304,9 @@ class TransferOfferOperations:
 
 def transferable_ticket(registration: Registration, number: int) -> Ticket:
     """Return the ticket with this number. Raises `Problem` if it is unknown or checked in."""
-    ticket = next((ticket for ticket in registration.tickets() if ticket.number == number), None)
+    ticket = next(
+        (ticket for ticket in registration.tickets_and_donations() if ticket.number == number), None
+    )
     if ticket is None:
         raise Problem(Refusal.UNKNOWN_SEAT.value)
     if ticket.checked_in_ms is not None:

@@ -30,11 +30,7 @@ def occupancy_of(view: EventView) -> Occupancy:
 
     A pool that only caps a subset of another pool's seats, such as student tickets, is not counted again.
     """
-    ticket_types = [
-        ticket_type
-        for ticket_type in view.event.spec.categories
-        if ticket_type.addon_to is None and ticket_type.admits
-    ]
+    ticket_types = [ticket_type for ticket_type in view.event.spec.categories if ticket_type.is_for_people]
     pool_keys = set(counted_pools([ticket_type.pools for ticket_type in ticket_types]))
     pools = [pool for pool in view.pools if pool.key in pool_keys]
     capacity, taken, free = (sum(getattr(pool, name) for pool in pools) for name in Occupancy._fields)

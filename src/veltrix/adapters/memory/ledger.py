@@ -316,5 +316,5 @@ class MemoryLedger(MemoryQueries):
             registration = self._tables.registrations[registration_id]
             if registration.status in ACTIVE:
                 person.registrations += 1
-                person.seats += len(registration.tickets())
+                person.seats += len(registration.tickets_and_donations())
         return person

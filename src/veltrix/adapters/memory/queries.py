@@ -357,7 +357,7 @@ def _registration_row(partition: int, registration: Registration) -> tuple[objec
         registration.arrival,
         str(registration.status),
         registration.person,
-        len(registration.tickets()),
+        len(registration.tickets_and_donations()),
         registration.hold_number,
         registration.hold_deadline_ms,
         _canonical_encoder.encode(registration),

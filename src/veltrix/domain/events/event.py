@@ -23,6 +23,10 @@ from veltrix.domain import limits
 from veltrix.domain.draws.model import Draw as Draw
 from veltrix.domain.draws.model import DrawPhase as DrawPhase
 from veltrix.domain.draws.model import DrawProgress as DrawProgress
+from veltrix.domain.events.access_codes import AccessCode as AccessCode
+from veltrix.domain.events.access_codes import CodeBatch as CodeBatch
+from veltrix.domain.events.access_codes import Discount as Discount
+from veltrix.domain.events.access_codes import DiscountKind as DiscountKind
 from veltrix.domain.events.change_aspects import ChangeAspect
 from veltrix.domain.events.local_times import end_ms, instant_ms
 from veltrix.domain.events.programme import ProgrammeItem as ProgrammeItem
@@ -40,6 +44,7 @@ from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.events.terms import RefundStep as RefundStep
 from veltrix.domain.events.terms import UnpaidLimit as UnpaidLimit
 from veltrix.domain.events.text import Text as Text
+from veltrix.domain.events.window import Window as Window
 
 _HOUR_MS = 3_600_000
 
@@ -82,20 +87,6 @@ class PoolSpec:
 
     key: str
     capacity: int
-
-
-@dataclass(frozen=True, slots=True)
-class Window:
-    """A period (ms since the epoch, UTC): from `opens_ms` up to, but not including, `closes_ms`."""
-
-    opens_ms: int | None = None
-    closes_ms: int | None = None
-
-    def contains(self, at_ms: int) -> bool:
-        """Whether the time is in the window."""
-        return (self.opens_ms is None or at_ms >= self.opens_ms) and (
-            self.closes_ms is None or at_ms < self.closes_ms
-        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,6 +152,15 @@ class TicketType:
     """People per ticket: several for a group (`orders/groups.py`), 0 for a donation, which has no pools."""
 
     @property
+    def is_donation(self) -> bool:
+        return not self.admits
+
+    @property
+    def is_for_people(self) -> bool:
+        """Whether the type is neither an add-on nor a donation."""
+        return self.addon_to is None and self.admits > 0
+
+    @property
     def seat_count(self) -> int:
         """How many seats one ticket adds to a registration."""
         return self.admits or 1
@@ -195,68 +195,6 @@ class Holds:
 
     ttl_s: int
     registrant_may_confirm: bool = True
-
-
-class DiscountKind(StrEnum):
-    """How a code changes a price: by a percentage, by an amount, or to a fixed price."""
-
-    PERCENT = "percent"
-    AMOUNT = "amount"
-    PRICE = "price"
-
-
-@dataclass(frozen=True, slots=True)
-class Discount:
-    """A lower price. `value` is in hundredths of a percent, or in minor units."""
-
-    kind: DiscountKind
-    value: int
-
-    def applied(self, price_minor: int) -> int:
-        """The price after the discount, which never raises it. Halves round in the buyer's favour."""
-        if self.kind is DiscountKind.PERCENT:
-            return price_minor - (price_minor * self.value + 5_000) // 10_000
-        if self.kind is DiscountKind.AMOUNT:
-            return max(0, price_minor - self.value)
-        return min(price_minor, self.value)
-
-
-@dataclass(frozen=True, slots=True)
-class AccessCode:
-    """An access or discount code, identified by its keyed hash."""
-
-    hash: str
-    label: str = ""
-    uses: int | None = None
-    """How often the code can be used; None is unlimited."""
-    categories: tuple[str, ...] = ()
-    """The keys of the ticket types that the code applies to; empty means all."""
-    discount: Discount | None = field(default=None, metadata=ADDED_LATER)
-    locks: bool = field(default=True, metadata=ADDED_LATER)
-    """Whether buying those ticket types requires a code."""
-    valid: Window | None = field(default=None, metadata=ADDED_LATER)
-    encrypted: bytes | None = field(default=None, metadata=ADDED_LATER)
-    """The code's text, so that the organizer can read it again; since rules version 11."""
-
-    def applies_to(self, categories: Iterable[str]) -> bool:
-        """Whether the code is valid for all these ticket types. A code that names none is valid for all."""
-        return not self.categories or set(categories) <= set(self.categories)
-
-    def unlocks(self, categories: Iterable[str]) -> bool:
-        """Whether the code unlocks all these ticket types. A general discount code unlocks none."""
-        return self.applies_to(categories) and (self.locks or bool(self.categories))
-
-
-@dataclass(frozen=True, slots=True)
-class CodeBatch:
-    """A batch of `count` single-ticket codes, derived from the event's key rather than stored.
-
-    `effect` describes each code; its `hash` is empty and its `uses` is 1.
-    """
-
-    batch: str
-    count: int
-    effect: AccessCode
 
 
 @dataclass(frozen=True, slots=True)
@@ -485,7 +423,11 @@ class EventSpec:
     def is_donation(self, key: str) -> bool:
         """Whether the ticket type with this key admits nobody."""
         ticket_type = self.ticket_type(key)
-        return ticket_type is not None and not ticket_type.admits
+        return ticket_type is not None and ticket_type.is_donation
+
+    def without_donations(self, keys: Iterable[str]) -> list[str]:
+        """Return one ticket type key per person, given one per seat of a request."""
+        return [key for key in keys if not self.is_donation(key)]
 
     def check_in_list(self, key: str) -> CheckInList | None:
         """The check-in list with that key, if there is one."""

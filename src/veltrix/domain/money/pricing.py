@@ -163,7 +163,7 @@ def counts_for_quantity(ticket_type: TicketType) -> bool:
 
 
 def _is_fixed_price_ticket(ticket_type: TicketType) -> bool:
-    return ticket_type.addon_to is None and ticket_type.minimum_minor is None and ticket_type.admits > 0
+    return ticket_type.is_for_people and ticket_type.minimum_minor is None
 
 
 def group_prices(

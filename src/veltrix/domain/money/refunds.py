@@ -149,7 +149,7 @@ def used_tickets(registration: Registration) -> set[int]:
 
 def full_refund_for(spec: EventSpec, registration: Registration, now_ms: int) -> FullRefund | None:
     """Return the full refund offered after the event moved, if it applies and a ticket is still unused."""
-    has_unused = len(used_tickets(registration)) < len(registration.tickets())
+    has_unused = len(used_tickets(registration)) < len(registration.tickets_and_donations())
     return spec.full_refund if has_unused and has_full_refund_offer(spec, registration, now_ms) else None
 
 

@@ -77,8 +77,7 @@ def add_priced_ticket(
     With `as_checkout`, the ticket is priced as in a new order: it is prorated as of now, and may earn the
     order's other tickets a quantity discount. Older versions of the business rules do neither.
     """
-    # `admits` is the number of people per ticket. A ticket type that admits nobody is a donation.
-    ticket.donation = not ticket_type.admits or UNSET
+    ticket.donation = ticket_type.is_donation or UNSET
     other_members = [
         replace(ticket, number=ticket.number + offset, price_minor=0, part_of=ticket.number)
         for offset in range(1, ticket_type.admits)

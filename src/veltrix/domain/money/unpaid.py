@@ -29,7 +29,7 @@ def unpaid_tickets(registration: Registration) -> int:
         return 0
     unpaid = 0
     left_minor = registration.spendable_minor()
-    for ticket in registration.tickets():
+    for ticket in registration.tickets_and_donations():
         if ticket.price_minor <= left_minor:
             left_minor -= ticket.price_minor
         else:
@@ -39,7 +39,11 @@ def unpaid_tickets(registration: Registration) -> int:
 
 def priced_tickets(registration: Registration) -> int:
     """Count the tickets that have a price or are part of a priced group ticket."""
-    return sum(len(registration.group_of(ticket)) for ticket in registration.tickets() if ticket.price_minor)
+    return sum(
+        len(registration.group_of(ticket))
+        for ticket in registration.tickets_and_donations()
+        if ticket.price_minor
+    )
 
 
 def is_releasable(registration: Registration) -> bool:

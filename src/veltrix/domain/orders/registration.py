@@ -26,6 +26,9 @@ from veltrix.domain.draws.model import Entry as Entry
 from veltrix.domain.events.event import Day
 from veltrix.domain.events.programme import ticket_kind_key
 from veltrix.domain.orders.holder_versions import HolderSkips, version_before
+from veltrix.domain.orders.passes import Pass as Pass
+from veltrix.domain.orders.passes import PassUse as PassUse
+from veltrix.domain.orders.passes import PassVisit as PassVisit
 from veltrix.domain.orders.payment import Arranged as Arranged
 from veltrix.domain.orders.payment import Arrangement as Arrangement
 from veltrix.domain.orders.payment import GroupPrice, LateJoin
@@ -388,44 +391,6 @@ class InvoiceWish:
 
 
 @dataclass(frozen=True, slots=True)
-class PassUse:
-    """A used visit of a pass. `id` identifies its `PassVisit`; `event` is the occurrence visited."""
-
-    id: str
-    event: str
-    starts_ms: int
-
-
-@dataclass(frozen=True, slots=True)
-class Pass:
-    """The state of a registration's multi-visit passes. `uses` are the used visits, oldest first.
-
-    - `more` (visits added, or removed if negative) and `until_ms` (expiry) are the organizer's corrections.
-    - `bought_ms` is the original purchase time of a pass that was transferred from another registration.
-    - `booked_with` lists the earlier registrations under which a transferred pass's visits were booked.
-    """
-
-    uses: tuple[PassUse, ...] = ()
-    more: int = 0
-    until_ms: int | UnsetType = UNSET
-    bought_ms: int | UnsetType = UNSET
-    booked_with: tuple[str, ...] | UnsetType = UNSET
-
-
-@dataclass(frozen=True, slots=True)
-class PassVisit:
-    """Marks a registration as booked with a pass. `card` is the id of the pass's registration.
-
-    `spent` means that a late cancellation forfeited the visit. A transferred ticket keeps this mark, so it
-    does not prove that the ticket's holder holds the pass.
-    """
-
-    id: str
-    card: str
-    spent: bool | UnsetType = UNSET
-
-
-@dataclass(frozen=True, slots=True)
 class FormerHolder:
     """Somebody who transferred the whole registration, and keeps their order.
 
@@ -592,11 +557,23 @@ class Registration:
         return any(ticket.active and ticket.is_paid_elsewhere for ticket in self.seats)
 
     def active_tickets(self) -> list[Ticket]:
-        """Return the tickets and add-ons that were not cancelled individually."""
+        """Return the tickets, add-ons and donations that were not cancelled individually."""
         return [ticket for ticket in self.seats if ticket.active]
 
     def tickets(self) -> list[Ticket]:
-        """Return the active tickets, without add-ons."""
+        """Return one active ticket per person: each member of a group, but no add-on and no donation."""
+        return [ticket for ticket in self.seats if ticket.active and ticket.admits]
+
+    def priced_units(self) -> list[Ticket]:
+        """Return the active items that have a price of their own: a group once, add-ons and donations."""
+        return [item for item in self.seats if item.active and item.part_of is UNSET]
+
+    def donations(self) -> list[Ticket]:
+        """Return the active donations."""
+        return [item for item in self.seats if item.active and item.donation]
+
+    def tickets_and_donations(self) -> list[Ticket]:
+        """Return the active items except add-ons, as they were requested. An order ends with the last one."""
         return [ticket for ticket in self.seats if ticket.active and ticket.addon is UNSET]
 
     def group_of(self, ticket: Ticket) -> list[Ticket]:
@@ -633,7 +610,9 @@ class Registration:
         if self.status is not RegistrationStatus.CONFIRMED:
             return []
         return [
-            ticket for ticket in self.tickets() if ticket.checked_in_ms is None and not ticket.is_transferred
+            ticket
+            for ticket in self.tickets_and_donations()
+            if ticket.checked_in_ms is None and not ticket.is_transferred
         ]
 
     def place_of(self, ticket: int) -> int:

@@ -337,7 +337,9 @@ def person_limit_refusal(
     holdings = context.event_state.person(person)
     if spec.one_per_email and holdings.registrations > len(replaced):
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
-    owned_tickets = holdings.seats - sum(len(registration.tickets()) for registration in replaced)
+    owned_tickets = holdings.seats - sum(
+        len(registration.tickets_and_donations()) for registration in replaced
+    )
     if spec.seats_per_person is not None and owned_tickets + tickets > spec.seats_per_person:
         detail = f"{owned_tickets} seats are held; {spec.seats_per_person} are allowed"
         return refused(Refusal.SEATS_PER_PERSON, detail)

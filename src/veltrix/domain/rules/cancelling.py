@@ -76,7 +76,7 @@ def cancel(context: Context, body: Cancel) -> StepResult:
 
     numbers = {ticket.number for ticket in tickets}
     after = next_version(context, registration)
-    if all(ticket.number in numbers for ticket in registration.tickets()):
+    if all(ticket.number in numbers for ticket in registration.tickets_and_donations()):
         kind = FactKind.REGISTRATION_CANCELLED
         ticket_number = None
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
@@ -173,7 +173,7 @@ def _transferred_ticket_numbers(registration: Registration) -> set[int]:
     """Return the numbers of transferred tickets still in this registration, with their groups and add-ons."""
     return {
         item.number
-        for ticket in registration.tickets()
+        for ticket in registration.tickets_and_donations()
         if ticket.person is not UNSET and ticket.is_transferred
         for item in registration.returned_with(ticket)
     }

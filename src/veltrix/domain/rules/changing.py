@@ -287,7 +287,7 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
     if refusal := ticket_type_refusal(context, body.category, None):
         return refusal
-    if len(registration.tickets()) + ticket_type.seat_count > limits.SEATS_PER_REGISTRATION_MAX:
+    if len(registration.tickets_and_donations()) + ticket_type.seat_count > limits.SEATS_PER_REGISTRATION_MAX:
         return refused(Refusal.SEATS_PER_PERSON, f"it has {limits.SEATS_PER_REGISTRATION_MAX} tickets")
     slot = chosen_slot(
         context,
@@ -333,7 +333,7 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
     if party_size(registration) + added > 1 + allowance.companions:
         return refused(Refusal.PARTY_TOO_LARGE, f"the invitation allows {allowance.companions} companions")
     return person_limit_refusal(
-        context, allowance.person, len(registration.tickets()) + added, [registration]
+        context, allowance.person, len(registration.tickets_and_donations()) + added, [registration]
     )
 
 

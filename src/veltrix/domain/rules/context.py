@@ -12,7 +12,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import Fact, FactKind
-from veltrix.domain.orders.registration import Registration
+from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
 from veltrix.domain.rules_versions import Fix
@@ -41,6 +41,10 @@ class Context:
     def has(self, fix: Fix) -> bool:
         """Return whether the active rules version includes this change of behaviour."""
         return self.state.rules_version >= fix.since
+
+    def tickets_of(self, order: Registration) -> list[Ticket]:
+        """Return the order's tickets. Earlier rules versions also count its donations as tickets."""
+        return order.tickets() if self.has(Fix.DONATION_IS_NO_TICKET) else order.tickets_and_donations()
 
     @property
     def channel(self) -> SalesChannel:

@@ -77,7 +77,7 @@ def readmit(
     invitation = UNSET if before.uses_invitation else before.invitation
     if invitation is not UNSET and is_invitation_used(event.code_uses, invitation):
         return refused(Refusal.INVITATION_USED, "its invitation was used meanwhile")
-    return duplicate or person_limit_refusal(context, after.person, len(after.tickets()))
+    return duplicate or person_limit_refusal(context, after.person, len(after.tickets_and_donations()))
 
 
 def _keep_usable_tickets(event: EventState, after: Registration, now_ms: int, channel: SalesChannel) -> bool:
@@ -105,7 +105,7 @@ def _cancel_without_fee(after: Registration, numbers: Collection[int]) -> None:
         if ticket.number in numbers or (ticket.addon and ticket.addon.ticket in numbers)
     }
     set_fees(after, {number: 0 for number, price_minor in cancelled_prices.items() if price_minor})
-    if all(ticket.number in numbers for ticket in after.tickets()):
+    if all(ticket.number in numbers for ticket in after.tickets_and_donations()):
         after.status = RegistrationStatus.CANCELLED
     else:
         after.seats = tuple(
@@ -115,7 +115,7 @@ def _cancel_without_fee(after: Registration, numbers: Collection[int]) -> None:
 
 
 def _codes_have_uses_left(event: EventState, order: Registration) -> bool:
-    code_hashes = (order.access_code, *(ticket.code for ticket in order.tickets()))
+    code_hashes = (order.access_code, *(ticket.code for ticket in order.tickets_and_donations()))
     for code_hash, count in Counter(code_hash for code_hash in code_hashes if code_hash).items():
         code = find_code(event.event.spec, code_hash)
         if code and code.uses is not None and times_used(event.code_uses, code_hash) + count > code.uses:
@@ -150,7 +150,7 @@ def _leave_waitlist(event: EventState, order: Registration, now_ms: int) -> Fact
     }
     fact_kind = FactKind.REGISTRATION_CANCELLED
     ticket_number = None
-    if any(ticket.number not in lapsed_numbers and not ticket.donation for ticket in order.tickets()):
+    if any(ticket.number not in lapsed_numbers for ticket in order.tickets()):
         fact_kind = FactKind.REGISTRATION_SEAT_CANCELLED
         ticket_number = min(lapsed_numbers)
         # The members of a group ticket (`part_of`) leave together.
@@ -204,7 +204,7 @@ def _with_next_price_steps(context: Context, order: Registration) -> tuple[Ticke
     Their prices do not change.
     """
     spec = context.event.spec
-    tickets = order.tickets()
+    tickets = order.tickets_and_donations()
     code = next((find_code(spec, ticket.code) for ticket in tickets if ticket.code is not UNSET), None)
     type_keys = ticket_types_across_steps(
         spec, [ticket.category for ticket in tickets], context.now_ms, context.event_state.free_seats(), code

@@ -422,8 +422,7 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
         if chosen_minor is not None and prices_are_already_paid(context, body):
             price_minor = chosen_minor
         tickets.append(Ticket(number, type_key, price_minor, ticket_type.currency))
-        # `admits` is the number of people per ticket: 0 for a donation, and more than 1 for a group.
-        if not ticket_type.admits:
+        if ticket_type.is_donation:
             tickets[-1].donation = True
         has_group = has_group or ticket_type.admits > 1
     # A group's first ticket carries the whole price; the others refer to it in `part_of`.
@@ -476,7 +475,8 @@ def _apply_discounts(
     stay free.
     """
     tickets_with_addons = [
-        [ticket, *active_addons(registration, ticket.number)] for ticket in registration.tickets()
+        [ticket, *active_addons(registration, ticket.number)]
+        for ticket in registration.tickets_and_donations()
     ]
     choices = [
         TicketChoice(ticket.category, tuple(addon.category for addon in addons), ticket.price_minor)

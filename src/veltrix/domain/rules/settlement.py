@@ -136,7 +136,7 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
         and event.status in (EventStatus.OPEN, EventStatus.CLOSED)
         and not event.spec.has_ended(context.now_ms)
         and readmit(context, candidate, SalesChannel.RESERVATION) is None
-        and paid_minor >= sum(ticket.price_minor for ticket in priced.tickets())
+        and paid_minor >= sum(ticket.price_minor for ticket in priced.tickets_and_donations())
         and can_seat(context.event_state, context.event_state.need_of(candidate.ticket_kinds()))
     )
 
@@ -148,7 +148,7 @@ def _reinstate(context: Context, after: Registration) -> None:
         # decided whether to refund that money, book it as newly arrived (`UNASSIGNED`), so that it can pay
         # for the tickets again. Ticket number 0 means no particular ticket.
         books = Bookkeeper(after.account)
-        ticket_numbers = {ticket.number for ticket in after.tickets()}
+        ticket_numbers = {ticket.number for ticket in after.tickets_and_donations()}
         for part in after.account.undecided_of_previous_holders(
             {ticket.number for ticket in after.active_tickets()}
         ):

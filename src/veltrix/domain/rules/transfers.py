@@ -79,7 +79,7 @@ def transfer(context: Context, body: Transfer) -> StepResult:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
     if registration.status is RegistrationStatus.ENTERED:
         return refused(Refusal.NOT_CONFIRMED, "an entry cannot change hands before it is drawn")
-    tickets = registration.tickets()
+    tickets = registration.tickets_and_donations()
     if body.seat is not None:
         tickets = [
             ticket for ticket in tickets if ticket.number == body.seat and link_covers(context, ticket)
@@ -115,7 +115,9 @@ def may_transfer(spec: EventSpec, registration: Registration, seat: int | None) 
 
     Tickets that need approval cannot be transferred, because the approval is personal.
     """
-    type_keys = [ticket.category for ticket in registration.tickets() if seat in (None, ticket.number)]
+    type_keys = [
+        ticket.category for ticket in registration.tickets_and_donations() if seat in (None, ticket.number)
+    ]
     return spec.passing_on and registration.status not in UNDECIDED and not spec.needs_approval_for(type_keys)
 
 
@@ -137,7 +139,9 @@ def _change_attendee(
 def _change_contact(context: Context, body: Transfer, registration: Registration) -> StepResult:
     """Transfer the whole registration. Guests with personal data (`box`) of their own keep their tickets."""
     after = _with_new_contact(context, body, registration)
-    contact_ticket_numbers = {ticket.number for ticket in registration.tickets() if ticket.box is None}
+    contact_ticket_numbers = {
+        ticket.number for ticket in registration.tickets_and_donations() if ticket.box is None
+    }
     after.seats = tuple(
         _with_next_holder(context, ticket) if ticket.number in contact_ticket_numbers else ticket
         for ticket in registration.seats
@@ -202,7 +206,7 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
             _received_ticket(item, new_numbers[item.number], new_numbers[ticket.number]) for item in tickets
         )
     )
-    if not remaining.tickets():
+    if not remaining.tickets_and_donations():
         remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     split_passes(context.event.spec, remaining, received)
     _split_money(context, body, remaining, received, tickets)
@@ -310,7 +314,7 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
         if context.by_registrant and registration.status is RegistrationStatus.ENTERED:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "an entry is for the address that confirmed it")
         if body.person != registration.person and (
-            refusal := person_limit_refusal(context, body.person, len(registration.tickets()))
+            refusal := person_limit_refusal(context, body.person, len(registration.tickets_and_donations()))
         ):
             return refusal
     after = _with_new_contact(context, body, registration)

@@ -156,7 +156,7 @@ def ticket_type_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Da
         or not spec.has_day_tickets
     ):
         return None
-    if not ticket_type.admits:  # a donation
+    if ticket_type.is_donation:
         return None
     type_keys = [ticket_type.key, *(addon.key for addon in spec.categories if addon.adds_to(ticket_type.key))]
     return [day for day in spec.days if spec.day_admits(day.key, type_keys)]

@@ -59,7 +59,7 @@ def has_only_slots(spec: EventSpec) -> bool:
         ticket_type.key in timed
         or ticket_type.valid_days == ()  # valid on no whole day, only for booked slots
         or ticket_type.addon_to is not None  # an add-on
-        or not ticket_type.admits  # a donation
+        or ticket_type.is_donation
         for ticket_type in spec.categories
     )
 

@@ -344,7 +344,7 @@ def _check_change(
     elif fact.kind in _CHECK_IN_FACTS:
         yield from _check_check_in(fact, before, after)
     elif after.status is not before.status:
-        transferred_all = fact.kind is FactKind.REGISTRATION_TRANSFERRED and not after.tickets()
+        transferred_all = fact.kind is FactKind.REGISTRATION_TRANSFERRED and not after.tickets_and_donations()
         must_verify_new_address = (fact.reason, before.status, after.status) == (
             ADDRESS_CORRECTED,
             _ENTERED,

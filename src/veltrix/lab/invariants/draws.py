@@ -177,7 +177,7 @@ def check_winners(
 
 
 def _request(registration: Registration) -> tuple[str, ...]:
-    return registration.person, *(ticket.category for ticket in registration.tickets())
+    return registration.person, *(ticket.category for ticket in registration.tickets_and_donations())
 
 
 def check_result_notices(facts: Sequence[NumberedFact], notices: Iterable[Notice]) -> Iterator[str]:

@@ -109,5 +109,5 @@ class CodeUses:
 def _codes_of(registration: Registration | None) -> Counter[str]:
     if registration is None or registration.status not in ACTIVE:
         return Counter()
-    codes = [ticket.code for ticket in registration.tickets()]
+    codes = [ticket.code for ticket in registration.tickets_and_donations()]
     return Counter(code for code in codes if code is not UNSET)

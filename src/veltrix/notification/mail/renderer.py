@@ -150,7 +150,7 @@ class Renderer:
         custom = self._custom_text(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
         shows_tickets = not variant.is_multi_date_invoice and not variant.transferred
         tickets = _shown_tickets(data) if shows_tickets else []  # (index in the order, ticket) pairs
-        admission_count = sum(ticket.admits for ticket in registration.tickets())
+        admission_count = len(registration.tickets())
         lines = self._ticket_lines(tickets, data, kind)
         shows_money = kind.spec.layout.seats and not (  # `seats`: this kind of mail can list tickets
             is_attendee or variant.is_multi_date_invoice or asks_to_confirm

@@ -555,7 +555,7 @@ class BulkActions:
                     {"ticket": sign_ticket(registration.event, ticket.number, ticket.holder)},
                 )
                 for ticket in registration.tickets()
-                if ticket.admits and not ticket.is_checked_in(day) and ticket.passed_on is UNSET
+                if not ticket.is_checked_in(day) and ticket.passed_on is UNSET
             ]
         return plan
 

@@ -318,6 +318,6 @@ def _tickets_with_addons(registration: Registration) -> list[Ticket]:
     """Each active ticket, followed by its add-ons."""
     return [
         item
-        for ticket in registration.tickets()
+        for ticket in registration.tickets_and_donations()
         for item in (ticket, *active_addons(registration, ticket.number))
     ]

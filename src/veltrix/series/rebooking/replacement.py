@@ -234,7 +234,9 @@ class Replacements:
         assert isinstance(envelope.body, Register)
         # Ask for the same reserved seats in the target's seating plan.
         if target.event.spec.hall and (seat_by_ticket_number := old.reserved_seats()):
-            envelope.body.spots = tuple(seat_by_ticket_number.get(ticket.number) for ticket in old.tickets())
+            envelope.body.spots = tuple(
+                seat_by_ticket_number.get(ticket.number) for ticket in old.tickets_and_donations()
+            )
         was_at_door = old.payment and old.payment.method is PaymentMethod.AT_DOOR
         if was_at_door and old.seats[0].arranged and target.event.spec.payment and not body.payment:
             # Keep it a box office sale, which may be paid at the door even if buyers are not offered that.

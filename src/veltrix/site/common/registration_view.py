@@ -396,7 +396,7 @@ class RegistrationViewBuilder:
     def _paid_otherwise(self) -> str:
         if self._registration.visit:
             return self._text["paid_by_pass"]
-        is_paid_elsewhere = all(map(_is_paid_elsewhere, self._registration.tickets()))
+        is_paid_elsewhere = all(map(_is_paid_elsewhere, self._registration.tickets_and_donations()))
         return self._text["paid_elsewhere"] if is_paid_elsewhere else ""
 
     def _is_pending(self, payment: PaymentView | None) -> bool:
@@ -629,7 +629,7 @@ class RegistrationViewBuilder:
         is_cancellable_alone = (
             len(group) == 1
             if self._only_ticket
-            else not ticket.part_of and len(registration.tickets()) > len(group)
+            else not ticket.part_of and len(registration.tickets_and_donations()) > len(group)
         )
         transferred = ticket.passed_on is not UNSET
         ticket_and_addons = registration.returned_with(ticket)

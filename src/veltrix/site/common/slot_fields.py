@@ -74,7 +74,7 @@ def slot_fields_of(order: Registration, spec: EventSpec) -> dict[str, str]:
     """Return the form fields that preselect the slots of an existing order."""
     field_by_row = entry_fields(spec)
     fields = {}
-    for index, ticket in enumerate(order.tickets()):
+    for index, ticket in enumerate(order.tickets_and_donations()):
         if ticket.slot:
             fields[field_by_row[row_key_of(ticket.slot)]] = ticket.slot
         addons = active_addons(order, ticket.number)

@@ -218,9 +218,7 @@ class Reservations:
         if has_code(order) and not code:
             return ""
         counts = Counter(
-            QUANTITY_PREFIX + first_step(spec, ticket.category)
-            for ticket in order.active_tickets()
-            if not ticket.part_of
+            QUANTITY_PREFIX + first_step(spec, ticket.category) for ticket in order.priced_units()
         )
         codes = {"code": code} if has_code(order) else {}
         return urlencode({**counts, **codes, **slot_fields_of(order, spec), "replaces": self._token(order)})
@@ -276,14 +274,16 @@ def without_reservation(view: EventView, order: Registration | None) -> EventVie
 
 
 def has_code(order: Registration) -> bool:
-    return bool(order.access_code) or any(ticket.code is not UNSET for ticket in order.tickets())
+    return bool(order.access_code) or any(
+        ticket.code is not UNSET for ticket in order.tickets_and_donations()
+    )
 
 
 def code_uses_of(order: Registration | None, code: str) -> int:
     """How many uses of the code with this hash become free when the order is replaced."""
     if order is None or not is_reservation(order):
         return 0
-    return sum(ticket.code == code for ticket in order.tickets())
+    return sum(ticket.code == code for ticket in order.tickets_and_donations())
 
 
 def has_ended_unpaid(order: Registration | None) -> bool:

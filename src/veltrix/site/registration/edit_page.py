@@ -214,7 +214,6 @@ def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
             },
         )
         for ticket in registration.tickets()
-        if ticket.admits
         if (ticket.box is None if access.seat is None else ticket.number == access.seat)
     ]
 

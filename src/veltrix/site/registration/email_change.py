@@ -129,7 +129,9 @@ def _change_target(token: _ConfirmationToken, registration: Registration) -> Reg
     """The registration or ticket whose address changes; None if the ticket no longer exists."""
     if not token.seat:
         return registration
-    return next((ticket for ticket in registration.tickets() if ticket.number == token.seat), None)
+    return next(
+        (ticket for ticket in registration.tickets_and_donations() if ticket.number == token.seat), None
+    )
 
 
 class AddressProofs:

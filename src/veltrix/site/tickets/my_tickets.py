@@ -231,7 +231,7 @@ def _ticket_counts(event: Event, registration: Registration, language: str) -> l
     """Return the count and title of each ticket type. A group ticket counts once, without its members."""
     counts = []
     for type_key, count in Counter(
-        ticket.category for ticket in registration.tickets() if not ticket.part_of
+        ticket.category for ticket in registration.priced_units() if not ticket.addon
     ).items():
         ticket_type = event.spec.ticket_type(type_key)
         counts.append((count, type_key if ticket_type is None else ticket_type.title.best(language)))

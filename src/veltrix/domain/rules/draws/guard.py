@@ -122,4 +122,4 @@ def _locked_fields(registration: Registration) -> tuple[object, ...]:
 
 
 def _ticket_types(registration: Registration) -> tuple[str, ...]:
-    return tuple(ticket.category for ticket in registration.tickets())
+    return tuple(ticket.category for ticket in registration.tickets_and_donations())

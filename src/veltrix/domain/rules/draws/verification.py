@@ -89,7 +89,7 @@ def _outdated_refusal(context: Context, registration: Registration) -> StepResul
     event_code = registration.access_code
     if event_code is not None and spec.access_codes and spec.access_code(event_code) is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
-    for ticket in registration.tickets():
+    for ticket in registration.tickets_and_donations():
         code = ticket_code(context, registration, ticket)
         if code is None and ticket.code is not UNSET:
             return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")

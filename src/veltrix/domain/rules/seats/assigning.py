@@ -22,7 +22,7 @@ def record_requested_seats(
     event: EventState, registration: Registration, requested_seats: Sequence[str | None]
 ) -> None:
     """Store each requested seat in `Ticket.spot` until seats are assigned. Unknown seats are ignored."""
-    for ticket, requested in zip(registration.tickets(), requested_seats, strict=False):
+    for ticket, requested in zip(registration.tickets_and_donations(), requested_seats, strict=False):
         if requested and event.occupancy and requested in event.occupancy.hall.seats:
             ticket.spot = requested
 

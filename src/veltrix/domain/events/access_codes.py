@@ -1,0 +1,72 @@
+"""An event's access codes and their discounts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from veltrix.domain.events.settings import ADDED_LATER
+from veltrix.domain.events.window import Window
+
+
+class DiscountKind(StrEnum):
+    """How a code changes a price: by a percentage, by an amount, or to a fixed price."""
+
+    PERCENT = "percent"
+    AMOUNT = "amount"
+    PRICE = "price"
+
+
+@dataclass(frozen=True, slots=True)
+class Discount:
+    """A lower price. `value` is in hundredths of a percent, or in minor units."""
+
+    kind: DiscountKind
+    value: int
+
+    def applied(self, price_minor: int) -> int:
+        """The price after the discount, which never raises it. Halves round in the buyer's favour."""
+        if self.kind is DiscountKind.PERCENT:
+            return price_minor - (price_minor * self.value + 5_000) // 10_000
+        if self.kind is DiscountKind.AMOUNT:
+            return max(0, price_minor - self.value)
+        return min(price_minor, self.value)
+
+
+@dataclass(frozen=True, slots=True)
+class AccessCode:
+    """An access or discount code, identified by its keyed hash."""
+
+    hash: str
+    label: str = ""
+    uses: int | None = None
+    """How often the code can be used; None is unlimited."""
+    categories: tuple[str, ...] = ()
+    """The keys of the ticket types that the code applies to; empty means all."""
+    discount: Discount | None = field(default=None, metadata=ADDED_LATER)
+    locks: bool = field(default=True, metadata=ADDED_LATER)
+    """Whether buying those ticket types requires a code."""
+    valid: Window | None = field(default=None, metadata=ADDED_LATER)
+    encrypted: bytes | None = field(default=None, metadata=ADDED_LATER)
+    """The code's text, so that the organizer can read it again; since rules version 11."""
+
+    def applies_to(self, categories: Iterable[str]) -> bool:
+        """Whether the code is valid for all these ticket types. A code that names none is valid for all."""
+        return not self.categories or set(categories) <= set(self.categories)
+
+    def unlocks(self, categories: Iterable[str]) -> bool:
+        """Whether the code unlocks all these ticket types. A general discount code unlocks none."""
+        return self.applies_to(categories) and (self.locks or bool(self.categories))
+
+
+@dataclass(frozen=True, slots=True)
+class CodeBatch:
+    """A batch of `count` single-ticket codes, derived from the event's key rather than stored.
+
+    `effect` describes each code; its `hash` is empty and its `uses` is 1.
+    """
+
+    batch: str
+    count: int
+    effect: AccessCode

@@ -1,0 +1,45 @@
+"""What a registration stores about multi-visit passes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from msgspec import UNSET, UnsetType
+
+
+@dataclass(frozen=True, slots=True)
+class PassUse:
+    """A used visit of a pass. `id` identifies its `PassVisit`; `event` is the occurrence visited."""
+
+    id: str
+    event: str
+    starts_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Pass:
+    """The state of a registration's multi-visit passes. `uses` are the used visits, oldest first.
+
+    - `more` (visits added, or removed if negative) and `until_ms` (expiry) are the organizer's corrections.
+    - `bought_ms` is the original purchase time of a pass that was transferred from another registration.
+    - `booked_with` lists the earlier registrations under which a transferred pass's visits were booked.
+    """
+
+    uses: tuple[PassUse, ...] = ()
+    more: int = 0
+    until_ms: int | UnsetType = UNSET
+    bought_ms: int | UnsetType = UNSET
+    booked_with: tuple[str, ...] | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class PassVisit:
+    """Marks a registration as booked with a pass. `card` is the id of the pass's registration.
+
+    `spent` means that a late cancellation forfeited the visit. A transferred ticket keeps this mark, so it
+    does not prove that the ticket's holder holds the pass.
+    """
+
+    id: str
+    card: str
+    spent: bool | UnsetType = UNSET
