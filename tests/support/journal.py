@@ -1,7 +1,7 @@
 """Helpers that build and audit the accounting journal on a fake ledger.
 
-The ledger stores facts (recorded state changes), from which the journal derives its rows: charges and money
-movements. The fake ledger is a plain list.
+The ledger stores facts, from which the journal derives its rows: charges and money movements. The fake ledger
+is a plain list.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """An in-memory Veltrix for tests.
 
 The registration service handles HTTP and appends commands to the log. The processing service decides (accepts
-or refuses) them, and stores the resulting state and facts (domain events) in the ledger. Tests can stop
-processing to keep commands pending.
+or refuses) them, and stores the resulting state and facts in the ledger. Tests can stop processing to keep
+commands pending.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Connects to the engines of a cluster: Kafka, PostgreSQL and etcd. Requires `veltrix[cluster]`.
 
-Kafka holds the log of commands and the feed that broadcasts their results (facts). PostgreSQL holds the
-ledger (the state computed from the log) and the vault of encryption keys. etcd provides leases and cluster
-settings. The log's generation rises when a lost log is replaced, and is part of each offset.
+Kafka holds the log of commands and the feed that broadcasts their facts. PostgreSQL holds the ledger (the
+state computed from the log) and the vault of encryption keys. etcd provides leases and cluster settings. The
+log's generation rises when a lost log is replaced, and is part of each offset.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ partitions, so that it accepts no commands that cannot be processed. The process
 check when it takes over a partition.
 
 A partition's `PartitionHead` is the ledger's position: the next log offset to decide (process), and the
-number of the next fact (published change). Its `term` changes whenever the partition gets a new owner.
+number of the next fact. Its `term` changes whenever the partition gets a new owner.
 """
 
 from __future__ import annotations

@@ -93,7 +93,7 @@ def _verified_statements(report: AuditReport) -> Iterator[str]:
     """Yield the statements that a passed audit has verified."""
     yield "the ledger matches the log"
     # A log that replaces a lost one begins with a checkpoint of the state. Earlier commands cannot be
-    # replayed, so their recorded changes (facts) are checked instead.
+    # replayed, so their facts are checked instead.
     if report.before_checkpoint:
         yield f"the facts of {report.before_checkpoint:,} decisions from a lost log lead to its checkpoint"
     if report.journal and not report.journal.skipped:

@@ -1,7 +1,7 @@
 """`veltrix endpoint`: manages webhook endpoints, directly in the database.
 
-An endpoint receives a webhook for each fact (a change, such as a confirmed registration) of the kinds that it
-subscribes to. `ping` and `enable` queue an admin action, which the running notification service carries out.
+An endpoint receives a webhook for each fact of the kinds that it subscribes to. `ping` and `enable` queue an
+admin action, which the running notification service carries out.
 """
 
 from __future__ import annotations

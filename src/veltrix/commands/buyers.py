@@ -37,7 +37,7 @@ async def find_buyer(queries: Queries, registration: Registration, order: str) -
 
 
 async def corrected_buyer(queries: Queries, fact: Fact) -> tuple[BuyerContact, BuyerContact] | None:
-    """If the fact (a recorded change) corrects an e-mail address, return the buyer before and after it."""
+    """If the fact corrects an e-mail address, return the buyer before and after it."""
     before, after = fact.previous, fact.registration
     if before is None or after is None or fact.reason not in (ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED):
         return None

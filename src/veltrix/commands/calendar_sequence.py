@@ -1,8 +1,8 @@
 """Builds the calendar entries that are created on request, with their iCalendar UID and SEQUENCE.
 
 Calendar apps replace an entry by another with the same UID and a higher SEQUENCE. Mails derive the SEQUENCE
-from the number of the fact (the recorded change) that triggered them. Entries without such a fact use the
-latest fact number instead. `notification/mail/calendar.py` explains the numbering.
+from the number of the fact that triggered them. Entries without such a fact use the latest fact number
+instead. `notification/mail/calendar.py` explains the numbering.
 """
 
 from __future__ import annotations

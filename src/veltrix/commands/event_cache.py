@@ -1,8 +1,8 @@
 """An LRU cache of events, so that a registration request needs no database read to find its event.
 
-When an organizer edits an event, a change message (a fact) with the new version reaches `EventCache.apply`.
-Facts arrive in one stream per partition, a fixed subset of the events. If a stream has a gap, its events are
-marked stale and reloaded from the ledger database when they are next used.
+When an organizer edits an event, a fact with the new version reaches `EventCache.apply`. Facts arrive in one
+stream per partition, a fixed subset of the events. If a stream has a gap, its events are marked stale and
+reloaded from the ledger database when they are next used.
 
 A stale entry is served until the reload succeeds, so sales continue while the ledger is unavailable. That is
 safe because the service that finally accepts or refuses a registration does not use this cache.

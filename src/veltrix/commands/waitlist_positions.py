@@ -4,7 +4,7 @@ A waitlist is sorted by arrival number, the order in which requests reached the 
 of its own when the registration already has its seats and only the add-on is waiting.
 
 The waitlists of up to 100 events are cached in memory, so that a response needs no database read. The cache
-is updated from facts, the change notifications that the processing service publishes.
+is updated from facts.
 """
 
 from __future__ import annotations

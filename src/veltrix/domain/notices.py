@@ -1,4 +1,4 @@
-"""Decides which notices (mails) a fact causes, and who gets them. A fact is a recorded change.
+"""Decides which notices (mails) a fact causes, and who gets them.
 
 Ada registers herself and Ben, so she is the registration's contact. There are three kinds of audience:
 

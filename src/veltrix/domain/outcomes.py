@@ -1,4 +1,4 @@
-"""The result of a command: accepted with facts (recorded changes), or refused for one of a list of reasons.
+"""The result of a command: accepted with facts, or refused for one of a list of reasons.
 
 Commands are read as records from a log, and one `Decision` is stored for each log offset. In the published
 refusal codes, `seat` is a ticket, `category` a ticket type, `spot` a reserved seat, `card` a pass and

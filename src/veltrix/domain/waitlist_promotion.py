@@ -231,7 +231,7 @@ def _is_paid_later(ticket: Ticket) -> bool:
 def promotions(
     event: EventState, now_ms: int, most: int, *, offering: bool, readmit: _Readmit | None = None
 ) -> list[Fact]:
-    """Return the changes (facts) that promote up to `most` parties and add-ons, in order of arrival.
+    """Return the facts that promote up to `most` parties and add-ons, in order of arrival.
 
     `offering` means that seats have just become free, so any party that fits may take them. Otherwise a
     strict waitlist promotes a party only if none of its pools is short for an earlier party, so that joining

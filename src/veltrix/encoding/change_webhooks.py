@@ -1,9 +1,8 @@
 """Builds the webhook payloads about invoices, refunds, passes, series, disputes and invitations.
 
-An endpoint receives these webhooks only if it subscribes to them by name. Most are derived from a fact (a
-state change produced by a logged command), and one fact can cause several. Series, disputes and invitations
-are stored outside the log, so `messaging/record_webhooks.py` reports their changes instead. The payload types
-are part of the public API.
+An endpoint receives these webhooks only if it subscribes to them by name. Most are derived from a fact, and
+one fact can cause several. Series, disputes and invitations are stored outside the log, so
+`messaging/record_webhooks.py` reports their changes instead. The payload types are part of the public API.
 """
 
 from __future__ import annotations

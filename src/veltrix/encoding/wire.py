@@ -1,7 +1,6 @@
 """The wire format of commands and facts.
 
-A command is a requested change, which is appended to the log. A fact is a resulting state change, which is
-stored in the ledger database and sent to the other services. Commands are JSON objects with a version `v`.
+A command is a requested change, which is appended to the log. Commands are JSON objects with a version `v`.
 Facts are CloudEvents 1.0 in structured JSON mode, with the version in their type.
 
 Unknown versions are refused explicitly, and the files in `tests/golden` ensure that old versions stay

@@ -19,7 +19,7 @@ REFUND_KINDS: Final = (EntryKind.REFUND, EntryKind.REFUND_FAILED)
 
 
 class FactPosition(NamedTuple):
-    """The partition and sequence number of a fact, which is a stored state change."""
+    """The partition and sequence number of a fact."""
 
     partition: int
     seq: int

@@ -1,8 +1,8 @@
 """Computes the figures of the monthly accounting export: VAT by rate, totals and open invoices.
 
 A report starts from the organizer's documents (invoices and credit notes). The caller then replays the
-accounting journal through `add_fact`, one fact (a change to a registration) at a time. Each `JournalRow`
-wraps, as its `row`, either a `Charge`, which changes what an order costs, or an `Entry`, which moves money.
+accounting journal through `add_fact`, one fact at a time. Each `JournalRow` wraps, as its `row`, either a
+`Charge`, which changes what an order costs, or an `Entry`, which moves money.
 
 VAT is due on an invoice's date or, without an invoice, when money moves. If Ada pays €119 in March, March
 lists an uninvoiced sale of €119. If she gets an invoice in April, April lists the invoice and an uninvoiced

@@ -2,8 +2,8 @@
 
 The journal records charges, and entries that move money between accounts called pots. Money assigned to a
 ticket (`seat` in journal rows) is a sale at that ticket's rates until it is refunded, whichever pot holds it.
-Money that never paid for anything, such as an overpayment, is not a sale. Rows are applied one fact (a change
-to one registration) at a time, and later facts never alter earlier results.
+Money that never paid for anything, such as an overpayment, is not a sale. Rows are applied one fact at a
+time, and later facts never alter earlier results.
 """
 
 from __future__ import annotations

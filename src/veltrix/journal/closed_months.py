@@ -29,7 +29,7 @@ class Closing(msgspec.Struct, frozen=True):
 
     month: str
     position: dict[int, int]
-    """For each partition, the sequence number of the last fact (state change) that is included."""
+    """For each partition, the sequence number of the last fact that is included."""
     documents: dict[str, frozenset[int]]
     """The numbers of the included invoices and credit notes, by event id."""
     titles: dict[str, Text]

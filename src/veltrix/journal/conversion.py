@@ -1,4 +1,4 @@
-"""Converts facts (stored changes to a registration or event) into rows of the accounting journal.
+"""Converts facts into rows of the accounting journal.
 
 Ordering a €30 ticket yields a `Charge` of €30. Paying for it yields an `Entry`, which moves €30 from one
 bookkeeping account (`Pot`) to another: from `OUTSIDE`, the payer, to the ticket's price.

@@ -1,4 +1,4 @@
-"""Recognizes facts (stored state changes) that were caused by the rebooking jobs of releases up to 0.7.0.
+"""Recognizes facts that were caused by the rebooking jobs of releases up to 0.7.0.
 
 A rebooking moves a registration to another occurrence of a series. The old job debited each payment at the
 old occurrence and credited it at the new one, with commands that look like an ordinary reversal and payment.

@@ -1,7 +1,7 @@
 """Renders direct mails from their templates.
 
-Most mails are rendered by the notification service in reaction to a fact (a committed state change). A direct
-mail, such as an invitation, is instead created by the feature or page that needs it.
+Most mails are rendered by the notification service in reaction to a fact. A direct mail, such as an
+invitation, is instead created by the feature or page that needs it.
 """
 
 from __future__ import annotations

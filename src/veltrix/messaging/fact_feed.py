@@ -1,8 +1,7 @@
 """GET /v1/facts: lets organizers poll for facts with a cursor, as an alternative to webhooks.
 
-A fact is a committed state change, such as a confirmed registration. The facts of all organizers are spread
-over partitions, and numbered consecutively in each. A request scans the partitions in turn, and returns the
-caller's facts as the same CloudEvents that webhooks carry.
+The facts of all organizers are spread over partitions, and numbered consecutively in each. A request scans
+the partitions in turn, and returns the caller's facts as the same CloudEvents that webhooks carry.
 
 The cursor lists the last number scanned in each partition: after [40, 7], the scan continues with fact 41 of
 partition 0 and fact 8 of partition 1.

@@ -1,8 +1,8 @@
 """API operations on notices. A notice is the stored record of one mail or webhook to one recipient.
 
-For example, a registration is confirmed. This change (a "fact") creates a notice for the organizer's webhook
-endpoint. If every attempt fails, the notice is dead, and the organizer can replay it. If only the response is
-lost, the notice may be held to avoid a duplicate, until the organizer releases or drops it.
+For example, a registration is confirmed. This fact creates a notice for the organizer's webhook endpoint. If
+every attempt fails, the notice is dead, and the organizer can replay it. If only the response is lost, the
+notice may be held to avoid a duplicate, until the organizer releases or drops it.
 
 The handlers change no notice themselves. They queue an `AdminAction` for the notification service, and
 acknowledge it with `Ordered`, which holds the action's number.

@@ -1,8 +1,8 @@
 """Organizers' webhook endpoints and their signing secrets, for the API and the command line.
 
-An organizer registers a URL to which facts (changes such as `registration.confirmed`) are posted, and gets a
-key to verify their signatures. Rotating adds a new secret, while the old one keeps signing for a day by
-default, so that the receiver has time to switch.
+An organizer registers a URL to which facts are posted, and gets a key to verify their signatures. Rotating
+adds a new secret, while the old one keeps signing for a day by default, so that the receiver has time to
+switch.
 
 Secrets have the Standard Webhooks format. In scheme `v1`, both sides share a key (`whsec_…`). In `v1a` and
 `v2a`, the server keeps an Ed25519 key pair (`whsk_…`), and the receiver gets the public key (`whpk_…`).

@@ -1,9 +1,9 @@
 """Loads, in batches, the data needed to render notices, and suppresses notices that are outdated.
 
-A notice is a queued message, such as "remind Ada to pay". It holds only ids, including that of the fact (the
-recorded change) that caused it. When it is due, `NoticeDataLoader.load` reads the fact, the registration and
-the event. The `_why_*` functions then return a reason not to send it, say because Ada has paid meanwhile, or
-an empty string. Finally, her name and address are decrypted.
+A notice is a queued message, such as "remind Ada to pay". It holds only ids, including that of the fact that
+caused it. When it is due, `NoticeDataLoader.load` reads the fact, the registration and the event. The
+`_why_*` functions then return a reason not to send it, say because Ada has paid meanwhile, or an empty
+string. Finally, her name and address are decrypted.
 
 Such personal data is an encrypted payload with its own key, which is destroyed to erase the person.
 `registration.box` is the payload of the contact, who registered, and `registration.person` a hash of their

@@ -1,8 +1,8 @@
 """The planner: reads facts in order and stores the notices (mails and webhooks) that they cause.
 
-A fact is a recorded change, such as "Ada's registration was confirmed". The database (ledger) numbers the
-facts of each partition. For fact 41, the planner stores a mail to Ada and a webhook for each subscriber,
-which the dispatcher sends later. A fact that concerns everybody at an event becomes a fan-out job instead.
+The database (ledger) numbers the facts of each partition. For fact 41, the planner stores a mail to Ada and a
+webhook for each subscriber, which the dispatcher sends later. A fact that concerns everybody at an event
+becomes a fan-out job instead.
 
 The same transaction moves the partition's "inbox position" from 40 to 41. It fails with `Fenced` if another
 process got there first, so every fact is planned exactly once. Facts usually arrive through a live feed,

@@ -1,8 +1,8 @@
 """Finds people who have transferred their tickets but must still be notified about their money or invoice.
 
-`domain/notices.py` decides which facts (recorded changes) cause such a notice. The notice is attached to the
-registration that stores the previous holder's name and address, which may not be the registration that the
-fact is about. Erasing the previous holder therefore cancels the notice, and erasing the new holder does not.
+`domain/notices.py` decides which facts cause such a notice. The notice is attached to the registration that
+stores the previous holder's name and address, which may not be the registration that the fact is about.
+Erasing the previous holder therefore cancels the notice, and erasing the new holder does not.
 """
 
 from __future__ import annotations

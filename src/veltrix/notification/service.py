@@ -2,7 +2,7 @@
 
 Four background tasks share a stored queue of notices:
 
-- The planner reads each recorded change ("fact"), such as a confirmed order, and queues its notices.
+- The planner reads each fact, such as a confirmed order, and queues its notices.
 - The fan-out queues a notice for every attendee when, say, an event is cancelled.
 - The admin action runner handles requests such as resending a mail.
 - The dispatcher delivers the queued notices, and retries failures.

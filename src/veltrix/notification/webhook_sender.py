@@ -2,7 +2,7 @@
 
 A notice stores no body, only a `partition` and a number `seq` that say where to find its content:
 
-- Usually that is a fact, a recorded change such as "registration confirmed".
+- Usually that is a fact.
 - A fact can imply finer changes, such as an issued invoice, to which endpoints subscribe separately. The
   notice's partition then also encodes which change is meant (`change_position`).
 - In `ACTION_PARTITION`, `seq` is the number of an admin action: a ping, or a `RecordChange`, which reports on

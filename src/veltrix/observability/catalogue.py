@@ -1,8 +1,8 @@
 """Defines every metric's name, type, labels and meaning. docs/operators/metrics.md is generated from them.
 
 The groups follow a request's path: its command is appended to the log and decided (applied or refused), the
-resulting facts (state changes) are published, and notices (mails and webhooks) are sent. The positional
-arguments of `counter` and `gauge` are name, group, help text, label names, and known label values.
+resulting facts are published, and notices (mails and webhooks) are sent. The positional arguments of
+`counter` and `gauge` are name, group, help text, label names, and known label values.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Checks invariants on samples of the ledger (the state database) while the system runs.
 
 One elected process runs the checks. Each round verifies some events' seat counts, that each partition's
-newest decisions and facts (recorded changes) are numbered without gaps, and that these facts have their
-notices (planned mails). Violations are logged and counted. `veltrix audit` is the complete check.
+newest decisions and facts are numbered without gaps, and that these facts have their notices (planned mails).
+Violations are logged and counted. `veltrix audit` is the complete check.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ ALWAYS: Final = {
 }
 FIELDS: Final = {
     "after": "the message of the error that is resolved",
-    "after_seq": "number of the previous fact",  # a fact is a stored state change
+    "after_seq": "number of the previous fact",
     "ahead_s": "how many seconds a clock or log time is ahead; below 0, it is behind",
     "attempt": "number of the attempt, from 1",
     "by": "who requested it",

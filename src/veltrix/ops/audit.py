@@ -1,9 +1,9 @@
 """`veltrix audit`: replays the command log and compares the result with the ledger.
 
-The ledger is the database of everything derived from the log: decisions, facts (recorded changes) and current
-state. The replay runs the processing service's code, with the original rules versions, on an empty ledger.
-It needs no keys for personal data, and reads one snapshot, so the platform can keep running. If the log
-replaced a lost one, the replay starts from a checkpoint (`checkpoint.py`).
+The ledger is the database of everything derived from the log: decisions, facts and current state. The replay
+runs the processing service's code, with the original rules versions, on an empty ledger. It needs no keys for
+personal data, and reads one snapshot, so the platform can keep running. If the log replaced a lost one, the
+replay starts from a checkpoint (`checkpoint.py`).
 """
 
 from __future__ import annotations

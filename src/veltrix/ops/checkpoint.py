@@ -1,9 +1,9 @@
 """Rebuilds the starting state for `veltrix audit` when the command log has replaced a lost log.
 
 The audit normally replays all commands. The lost log's commands are gone, but the ledger still has each
-command's decision and the facts (state changes) that it produced. Applying these facts to an empty ledger,
-with all constraints enforced, gives the checkpoint. The audit thus still detects rows that the facts do not
-explain, but cannot tell whether the lost commands were decided correctly.
+command's decision and the facts that it produced. Applying these facts to an empty ledger, with all
+constraints enforced, gives the checkpoint. The audit thus still detects rows that the facts do not explain,
+but cannot tell whether the lost commands were decided correctly.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Audits the money journal, which has a row for every charge and every movement of money.
 
 Each registration's rows must add up to its account, and money that leaves one registration must arrive at
-another instead of staying in transit. The audit derives all rows again from the ledger's facts (recorded
-changes), and compares them with the rows stored so far. It is read-only, so the platform can keep running.
+another instead of staying in transit. The audit derives all rows again from the ledger's facts, and compares
+them with the rows stored so far. It is read-only, so the platform can keep running.
 """
 
 from __future__ import annotations

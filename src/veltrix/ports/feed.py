@@ -1,8 +1,7 @@
 """Best-effort messaging between services: published facts, and replies to commands.
 
-A fact records a state change that was committed to the ledger (the main database). Messages can be lost or
-duplicated. Facts have gapless sequence numbers, so a consumer detects a gap and reads the missing facts from
-the ledger. If a reply is lost, the command's decision is read from the ledger too.
+Messages can be lost or duplicated. Facts have gapless sequence numbers, so a consumer detects a gap and reads
+the missing facts from the ledger. If a reply is lost, the command's decision is read from the ledger too.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The write interface of the ledger, the database of decisions and current state.
 
 The processing service reads commands from a partitioned log. Each command yields a decision (its outcome) and
-facts (the resulting state changes). A batch is committed in one transaction, which fails if another process
-has taken over the partition. In stored names, `seat` means a ticket.
+facts. A batch is committed in one transaction, which fails if another process has taken over the partition.
+In stored names, `seat` means a ticket.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Read-only queries on the ledger, the database of events, registrations and decisions.
 
-A decision is the outcome of a command from the partitioned log, and facts are the resulting state changes. A
-pool is a capacity that ticket types share. `category` fields hold the key of a ticket type.
+A decision is the outcome of a command from the partitioned log. A pool is a capacity that ticket types share.
+`category` fields hold the key of a ticket type.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Bounded snapshot reads with which the invariant checker samples the ledger (the main database).
 
 The samples show whether a pool (a capacity shared by ticket types) matches its tickets, and whether decisions
-(command outcomes) and facts (state changes) are numbered without gaps.
+(command outcomes) and facts are numbered without gaps.
 """
 
 from __future__ import annotations

@@ -8,8 +8,8 @@ Each name begins with the component that contains the hook. In the order in whic
 
 - `directory` is the cache of events, and `reserve` the stock of unused encryption keys.
 - `desk` is the command gateway, which appends a command to the log and waits for its decision.
-- `processor` decides commands, and commits the resulting facts (changes) to the ledger (the database). A
-  processor is "fenced" when another one has taken over its partition of the log.
+- `processor` decides commands, and commits the resulting facts to the ledger (the database). A processor is
+  "fenced" when another one has taken over its partition of the log.
 - `relay` publishes the facts, from memory ("at hand") or from the ledger.
 - `planner` turns facts into notices (mails and webhooks). A "hint" is a publication that wakes the planner.
 - `fanout` creates notices for all of an event's people, and `dispatcher` claims notices and sends them.

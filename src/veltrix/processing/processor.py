@@ -1,8 +1,8 @@
 """The processing loop of one log partition: read commands, decide them, commit the results and reply.
 
-Each batch is accepted or refused against an in-memory state. One transaction then stores its facts (state
-changes) in the ledger, the main database, and advances the partition's head: the offset of the next record to
-read. The relay publishes the facts afterwards.
+Each batch is accepted or refused against an in-memory state. One transaction then stores its facts in the
+ledger, the main database, and advances the partition's head: the offset of the next record to read. The relay
+publishes the facts afterwards.
 
 After a failed batch, `_take_over` discards the state and restarts from the stored head. The batch is narrowed
 down to the failing record, which is quarantined (refused), so that later records can proceed.

@@ -1,4 +1,4 @@
-"""Publishes committed facts (state changes) in order and at least once, and carries out erasures.
+"""Publishes committed facts in order and at least once, and carries out erasures.
 
 The facts table of the ledger (the main database) is a transactional outbox, ordered by sequence number
 (`seq`). Suppose that facts up to 120 are committed, 110 are published to the feed, and the saved position is

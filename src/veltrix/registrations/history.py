@@ -1,8 +1,8 @@
 """The timeline of a registration, for its organizer: GET /v1/registrations/{ref}/history.
 
 A timeline might read: Ada registered, a confirmation was mailed, Grace recorded a payment of €30. No such
-list is stored, so it is merged from facts (the stored results of commands), the audit log of organizers'
-requests, mails and notes. The helpers return (time in ms, `HistoryEntry`) pairs for sorting.
+list is stored, so it is merged from facts, the audit log of organizers' requests, mails and notes. The
+helpers return (time in ms, `HistoryEntry`) pairs for sorting.
 
 The database has no index of facts by registration, so facts are found through the holder's commands, and
 through the notices (mails and webhooks) that they caused. The audit log names the organizer who sent a

@@ -1,8 +1,8 @@
 """An in-memory index of an event's registrations, for filters by ticket, answer or metadata.
 
 Personal data is encrypted at rest, so the database cannot filter by it. Instead, an event's first query
-decrypts all its registrations into `_IndexEntry` objects. Each later query first applies the facts
-(committed changes) since then. Texts are "folded" to ignore case and accents.
+decrypts all its registrations into `_IndexEntry` objects. Each later query first applies the facts since
+then. Texts are "folded" to ignore case and accents.
 
 The index also keeps running totals for reports: when a registration changes, its old state is subtracted and
 its new state added. It runs outside the process that handles registrations.

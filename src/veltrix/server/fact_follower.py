@@ -1,4 +1,4 @@
-"""Subscribes to the feed of facts (published state changes), passes them to listeners, and detects gaps.
+"""Subscribes to the feed of facts, passes them to listeners, and detects gaps.
 
 Facts are numbered consecutively (`seq`) within each partition of the command log. The feed may lose or repeat
 facts; the ledger (the database) is authoritative.

@@ -3,8 +3,8 @@
 A task such as "3 applications to answer" has cases, here the ids of three registrations. Most cases come from
 the event's order rows, which list the newest first.
 
-`compute` finds the tasks that change only when the event publishes a fact (the record of a committed change),
-so `TaskList` caches them until the next fact. `poll` finds the tasks that can change at any time.
+`compute` finds the tasks that change only when the event publishes a fact, so `TaskList` caches them until
+the next fact. `poll` finds the tasks that can change at any time.
 """
 
 from __future__ import annotations

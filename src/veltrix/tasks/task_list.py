@@ -2,8 +2,8 @@
 
 Only the `WatchedEvents` are looked at. A series may have hundreds of them, so each event's tasks are cached
 in a `Snapshot`, with the log position up to which they are current. Suppose that a snapshot has `next_offset`
-100. When a fact (the record of a change) arrives for that event at offset 120, the snapshot is outdated and
-gets recomputed. Tasks whose causes publish no fact, such as bounced mails, are polled instead.
+100. When a fact arrives for that event at offset 120, the snapshot is outdated and gets recomputed. Tasks
+whose causes publish no fact, such as bounced mails, are polled instead.
 
 Snapshots are only a cache: if they are missing, as after an upgrade, all tasks are computed again.
 """

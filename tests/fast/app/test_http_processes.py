@@ -1,8 +1,8 @@
 """Tests of the communication between the main process, which decides commands, and its child processes.
 
-The processes exchange requests over a `Link` (a socket pair). The main process sends facts (domain events)
-both with its replies and in published batches. `OpenCommands` counts pending commands in order to detect a
-rush (a burst of load); the floats passed to it are times in seconds.
+The processes exchange requests over a `Link` (a socket pair). The main process sends facts both with its
+replies and in published batches. `OpenCommands` counts pending commands in order to detect a rush (a burst of
+load); the floats passed to it are times in seconds.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 """Tests of the waitlist and event caches, which are loaded from the ledger (the main database) and then
-updated from published facts (domain events), some of which may be lost.
+updated from published facts, some of which may be lost.
 
 A registration's arrival number determines its place on the waitlist. `ahead(registration, partition)` counts
 the waitlisted registrations before it.

@@ -1,8 +1,8 @@
 """Tests that caches return no stale data when a read overlaps with other requests, changes or failures.
 
 The caches hold records, API keys, events, waitlists and the version of the business rules. Some are loaded
-from the ledger (the main database) and then updated by facts (domain events). `ManualStore` lets a test
-decide when and how each read completes.
+from the ledger (the main database) and then updated by facts. `ManualStore` lets a test decide when and how
+each read completes.
 """
 
 import asyncio

@@ -1,7 +1,7 @@
 """Checks that docs/api/asyncapi.yaml describes exactly the webhook messages that are sent.
 
-`document()` generates the description from the code. A webhook message carries a fact (a recorded change,
-such as `event.created`), and `FACTS` has a sample of each kind.
+`document()` generates the description from the code. A webhook message carries a fact, and `FACTS` has a
+sample of each kind.
 """
 
 from __future__ import annotations

@@ -7,8 +7,8 @@ Each `by_*` function obtains tickets by one path and returns their (type, price 
 callback changes the festival just before the tickets would be granted. With `prorated`, late joiners pay only
 for the remaining days.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). A
-rules version is a numbered revision of the business rules; old versions stay in use for replay and upgrades.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. A rules version is a numbered
+revision of the business rules; old versions stay in use for replay and upgrades.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
 """Tests of the rules for applications, which are registrations that need the organizer's approval.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). The
-sender is the organizer by default. An approved order with a price is "held": its seats are reserved until the
-payment deadline. `addon_to=()` declares an add-on for any
-ticket type.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. The sender is the organizer
+by default. An approved order with a price is "held": its seats are reserved until the payment deadline.
+`addon_to=()` declares an add-on for any ticket type.
 """
 
 from dataclasses import replace

@@ -1,7 +1,7 @@
 """Tests of the rules for deleting and archiving events.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
-`fan_out` returns the kind of notification that a fact triggers for an event's registrants, or None.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. `fan_out` returns the kind of
+notification that a fact triggers for an event's registrants, or None.
 """
 
 from dataclasses import replace

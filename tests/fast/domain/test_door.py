@@ -1,7 +1,7 @@
 """Tests of the rules for check-in lists, which admit a ticket separately for each day, workshop or bar.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). A
-scan names a ticket's number and its holder version, which is 1 until the ticket is transferred.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. A scan names a ticket's
+number and its holder version, which is 1 until the ticket is transferred.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@
 and then due. `close` fixes the entry list, `reveal` discloses the secret seed, and `finish` assigns the
 seats. Further randomness comes from a future round of a public beacon, fetched from a relay server.
 
-Facts are the state changes that commands record. A rules version is a numbered revision of the business
-rules; old versions stay in use for replay and upgrades.
+A rules version is a numbered revision of the business rules; old versions stay in use for replay and
+upgrades.
 """
 
 from copy import deepcopy

@@ -4,8 +4,8 @@ People request an entry and verify it by e-mail. Closing fixes the list of entri
 secret, together with a round of a public randomness beacon, determines their order.
 
 `PartitionDraw` runs a draw in memory, by default for three seats and closing after 600 seconds. `request`
-creates an unverified entry, `enter` a verified one, and `finish` completes the draw and returns its facts
-(recorded state changes). An entry's `place` is its drawn position.
+creates an unverified entry, `enter` a verified one, and `finish` completes the draw and returns its facts. An
+entry's `place` is its drawn position.
 """
 
 from dataclasses import replace

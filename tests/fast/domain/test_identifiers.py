@@ -1,8 +1,7 @@
 """Tests the derivation of ids, which must be deterministic so that replaying commands reproduces them.
 
 An entity's id consists of a prefix for its kind, its creation time, its partition (shard of the command log)
-and a hash of the command that created it. A notice is one outgoing notification about a fact (recorded
-change).
+and a hash of the command that created it. A notice is one outgoing notification about a fact.
 """
 
 from __future__ import annotations

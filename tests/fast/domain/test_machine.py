@@ -1,9 +1,9 @@
 """Model-based tests: the rules must agree with a naive reference model on random command sequences.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). Both
-are compared with the model's, as is the resulting state. A promotion gives freed seats to a waitlisted order;
-one decision makes a limited number of them. The model covers the features of version 4 of the business rules
-(add-ons and payments), and later versions are tested on that subset.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. Both are compared with the
+model's, as is the resulting state. A promotion gives freed seats to a waitlisted order; one decision makes a
+limited number of them. The model covers the features of version 4 of the business rules (add-ons and
+payments), and later versions are tested on that subset.
 """
 
 from __future__ import annotations

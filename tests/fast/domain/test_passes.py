@@ -3,8 +3,8 @@
 Passes are sold through an event of their own (`PASS_SALE`), and each visit books one occurrence of the
 series. Withdrawal is the buyer's right to revoke the purchase within 14 days.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). Its
-clock starts on 15 January 2027. Amounts (`_minor`) are in cents.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. Its clock starts on 15
+January 2027. Amounts (`_minor`) are in cents.
 """
 
 from dataclasses import replace

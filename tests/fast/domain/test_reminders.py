@@ -1,8 +1,7 @@
 """Tests that event reminders are sent once per start time and lead time, and never after the start.
 
 An event's `reminders` are lead times in hours. Commands go to an in-memory `Partition`, which returns a
-decision and its facts (recorded state changes). A reminder is one such fact, which `fan_out` maps to a mail
-to the attendees.
+decision and its facts. A reminder is one such fact, which `fan_out` maps to a mail to the attendees.
 """
 
 from __future__ import annotations

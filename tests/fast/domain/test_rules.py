@@ -3,10 +3,10 @@
 A `strict` waitlist makes newcomers queue behind a party that does not fit. A `skip` waitlist lets them take
 seats that no waiting party can use.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). One
-decision promotes at most 64 orders from the waitlist, and sets `needs_continuation` if others are due. A
-created and opened event has version 2, hence `if_version=2`. A holder version counts a ticket's owners, and
-invalidates the links of earlier ones.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. One decision promotes at most
+64 orders from the waitlist, and sets `needs_continuation` if others are due. A created and opened event has
+version 2, hence `if_version=2`. A holder version counts a ticket's owners, and invalidates the links of
+earlier ones.
 """
 
 from __future__ import annotations

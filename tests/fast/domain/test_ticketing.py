@@ -5,9 +5,9 @@ one place each: the alternative workshops `rust` and `cook` (€50), and a dinne
 `std` with `rust`, and `addons=` takes (ticket index, add-on) pairs. `make_ticket_type(key, *pools)` builds a
 ticket type that needs a seat in each capacity pool.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
-Amounts (`_minor`) are in cents. A rules version is a numbered revision of the business rules; old versions
-stay in use for replay and upgrades.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. Amounts (`_minor`) are in
+cents. A rules version is a numbered revision of the business rules; old versions stay in use for replay and
+upgrades.
 """
 
 from __future__ import annotations

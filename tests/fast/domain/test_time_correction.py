@@ -2,9 +2,8 @@
 
 Holds created under the wrong time keep their intended length.
 
-A hold is a seat reservation with a deadline. Commands go to an
-in-memory `Partition`, which returns a decision and its facts (recorded state changes). Its clock starts at
-`NOW_MS`, and tests advance it to simulate the wrong time.
+A hold is a seat reservation with a deadline. Commands go to an in-memory `Partition`, which returns a
+decision and its facts. Its clock starts at `NOW_MS`, and tests advance it to simulate the wrong time.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Checks that encoded facts (domain events) conform to CloudEvents 1.0 in structured JSON mode."""
+"""Checks that encoded facts conform to CloudEvents 1.0 in structured JSON mode."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checks the version 1 JSON encoding of commands and facts (domain events) against frozen golden files.
+"""Checks the version 1 JSON encoding of commands and facts against frozen golden files.
 
 `ENVELOPES` and `FACTS` hold one sample of each kind. Both are stored permanently, so their encoding must
 never change.

@@ -1,4 +1,4 @@
-"""Fuzz and boundary tests of the decoders for commands and facts (domain events).
+"""Fuzz and boundary tests of the decoders for commands and facts.
 
 Any input must either decode or raise `WireError`, whose `refusal` gives the reason. The tests damage the
 valid samples in `ENVELOPES` and `FACTS`. An encoded command is a JSON envelope with a format version `v`, a

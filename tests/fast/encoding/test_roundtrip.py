@@ -1,4 +1,4 @@
-"""Property tests that commands, facts (domain events) and event specifications survive encoding and decoding.
+"""Property tests that commands, facts and event specifications survive encoding and decoding.
 
 Most values are generated from the classes' type hints, so new fields are covered automatically.
 """

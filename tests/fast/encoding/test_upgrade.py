@@ -1,4 +1,4 @@
-"""Tests that an old process rejects commands and facts (domain events) in a newer format.
+"""Tests that an old process rejects commands and facts in a newer format.
 
 It can meet them during a rolling upgrade. The tests raise the version number in the golden sample files.
 """

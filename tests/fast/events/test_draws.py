@@ -55,7 +55,7 @@ async def test_draw_runs_automatically_and_views_exports_webhooks_and_audit_agre
         assert [(row["entry"], int(row["draw_place"])) for row in rows] == list(
             zip(ids, range(1, 9), strict=True)
         )
-        # The final fact (domain event) ends the draw. The one before it is the last entrant's result.
+        # The final fact ends the draw. The one before it is the last entrant's result.
         last_result = (await platform.ledger.facts(partition=0, after_seq=0, limit=100))[-2]
         assert (
             f'"entry":{{"id":"{ids[-1]}","listed":true,"place":8}}'

@@ -1,8 +1,8 @@
 """Tests of the money journal's continuous balance check and of its lag metric.
 
-The journal lists charges and money movements (entries), derived from the facts (domain events) in the ledger.
-The check compares a registration's rows with its stored account. `Sale` produces facts for one event in
-memory, under a given version of the business rules.
+The journal lists charges and money movements (entries), derived from the facts in the ledger. The check
+compares a registration's rows with its stored account. `Sale` produces facts for one event in memory, under a
+given version of the business rules.
 """
 
 import asyncio

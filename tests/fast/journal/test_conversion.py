@@ -1,4 +1,4 @@
-"""Tests of converting facts (domain events) that predate the money journal into journal rows.
+"""Tests of converting facts that predate the money journal into journal rows.
 
 `Sale` sells tickets at 10,000 cents and 19% VAT under the given version of the business rules. Version 10 is
 the last without a journal. The clock starts on 15 January 2027. A row is a `Charge` (an amount owed) or an

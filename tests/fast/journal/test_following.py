@@ -1,8 +1,7 @@
 """Tests that the stored money journal stays complete despite crashes, missed facts and concurrent processes.
 
-The journal derives its rows from facts (domain events), which are delivered to it or read from the ledger,
-the authoritative database. `Sale` produces facts in memory, under the newest business rules or an older
-version.
+The journal derives its rows from facts, which are delivered to it or read from the ledger, the authoritative
+database. `Sale` produces facts in memory, under the newest business rules or an older version.
 """
 
 import asyncio

@@ -1,9 +1,8 @@
 """Tests for `GET /v1/changes`, the paged list of changes to an organizer's events, orders and payments, on an
 in-memory platform.
 
-Most changes come from facts (domain events), which each partition of the command log numbers separately.
-`ChangeReader` is a client that follows the list's cursor. `test_change_webhooks.py` compares the list with
-the webhooks.
+Most changes come from facts, which each partition of the command log numbers separately. `ChangeReader` is a
+client that follows the list's cursor. `test_change_webhooks.py` compares the list with the webhooks.
 """
 
 import asyncio

@@ -1,5 +1,4 @@
-"""Tests for `GET /v1/facts`, the cursor-based feed of an organizer's facts (domain events) in CloudEvents
-format.
+"""Tests for `GET /v1/facts`, the cursor-based feed of an organizer's facts in CloudEvents format.
 
 Events are spread over partitions that number their facts separately, so a fact's id is `<partition>-<sequence
 number>`. A cursor has one sequence number per partition, and the partition to read next (`turn`). `FACTS` has

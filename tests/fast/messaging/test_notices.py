@@ -1,9 +1,9 @@
 """Tests for the API of notices (outgoing mails and webhooks): listing, filtering, delivery attempts, replays
 and releasing held notices.
 
-Each notice reports a fact (domain event), and the tests identify it by that fact's sequence number. A dead
-notice has run out of retries. A held one may have arrived, and waits for a person's decision. Replays and
-releases are only queued, as admin actions for the notification service.
+Each notice reports a fact, and the tests identify it by that fact's sequence number. A dead notice has run
+out of retries. A held one may have arrived, and waits for a person's decision. Replays and releases are only
+queued, as admin actions for the notification service.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
 """Tests for the dispatcher, which claims due notices (queued mails) under a lease, sends them and records
 each outcome.
 
-The harness runs real commands, stores their facts (domain events) in an in-memory ledger, and announces them
-with `publish()`. `new_process()` builds a notification process: `plan()` turns facts into notices,
-`dispatch()` sends them, and `run()` does both. `only_notice()` returns (notice, status, attempts, detail). A
-dead notice has failed for good.
+The harness runs real commands, stores their facts in an in-memory ledger, and announces them with
+`publish()`. `new_process()` builds a notification process: `plan()` turns facts into notices, `dispatch()`
+sends them, and `run()` does both. `only_notice()` returns (notice, status, attempts, detail). A dead notice
+has failed for good.
 """
 
 from __future__ import annotations

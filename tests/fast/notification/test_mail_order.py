@@ -1,8 +1,8 @@
 """Tests that the mails about one order are sent chronologically, whichever process sends them.
 
-Most mails start as a fact (domain event), which is published, planned as a notice (queued mail) and then
-dispatched. A direct mail is queued already rendered, so it could overtake them. Its `thread` names the order
-whose mails it must wait for.
+Most mails start as a fact, which is published, planned as a notice (queued mail) and then dispatched. A
+direct mail is queued already rendered, so it could overtake them. Its `thread` names the order whose mails it
+must wait for.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""Tests for `RecentFacts`, a bounded cache that keeps the fact (domain event) behind each notice (queued
-mail) until the mail is sent.
+"""Tests for `RecentFacts`, a bounded cache that keeps the fact behind each notice (queued mail) until the
+mail is sent.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 the order is still unpaid.
 
 `NotificationHarness` runs real commands in memory. An order is held (reserved) until it is paid, and a ticket
-costs €49. Each fact (domain event) is planned as a notice (queued mail), which is sent when it is due.
+costs €49. Each fact is planned as a notice (queued mail), which is sent when it is due.
 """
 
 from dataclasses import replace

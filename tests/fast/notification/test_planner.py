@@ -1,5 +1,4 @@
-"""Tests for the planner, which turns each fact (domain event) into exactly one notice (queued mail) per
-recipient.
+"""Tests for the planner, which turns each fact into exactly one notice (queued mail) per recipient.
 
 The planner receives published facts as hints from an unreliable feed, and fills gaps from the ledger, the
 database of facts. Its position is the number of the last planned fact. A fan-out notifies everybody

@@ -1,5 +1,4 @@
-"""Tests for competing planners, which turn a log partition's facts (domain events) into notices (queued
-mails).
+"""Tests for competing planners, which turn a log partition's facts into notices (queued mails).
 
 The shared store keeps a position, the number of the last planned fact. A planner that writes from an outdated
 position is fenced off (rejected), and stands by until the position stops advancing although facts are

@@ -1,4 +1,4 @@
-"""Tests for the pure functions that decide who gets which kind of notice (mail) for each fact (domain event).
+"""Tests for the pure functions that decide who gets which kind of notice (mail) for each fact.
 
 The contact is the person who registered, and a guest holds a single ticket of the registration; `seat` is a
 ticket's number. An addressee consists of the id of the key that encrypts their data (`box`) and their person

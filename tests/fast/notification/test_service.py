@@ -1,7 +1,7 @@
 """Tests for starting, running and stopping the complete notification service.
 
-The harness runs commands and publishes their facts (domain events). The service plans a notice (queued mail)
-for each recipient and sends it. It is settled when nothing is left to plan or send.
+The harness runs commands and publishes their facts. The service plans a notice (queued mail) for each
+recipient and sends it. It is settled when nothing is left to plan or send.
 """
 
 from __future__ import annotations

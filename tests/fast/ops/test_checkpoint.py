@@ -2,8 +2,8 @@
 replaced.
 
 The audit normally replays the whole log. Here it rebuilds the state at the replacement, the checkpoint, from
-the facts (domain events) in the ledger, and replays only the new log. The input is recordings: saved command
-logs for each released version of the business rules.
+the facts in the ledger, and replays only the new log. The input is recordings: saved command logs for each
+released version of the business rules.
 """
 
 from dataclasses import replace

@@ -1,9 +1,8 @@
 """Tests that the audit detects errors in the accounting journal, and that `veltrix doctor` reports an
 outdated version of the business rules.
 
-The journal's rows derive from the money entries of facts (domain events), which `sale.ledger.all` lists. A
-rebooking moves a registration to another date in two commands, leaving and joining. Between them, its money
-is in transit.
+The journal's rows derive from the money entries of facts, which `sale.ledger.all` lists. A rebooking moves a
+registration to another date in two commands, leaving and joining. Between them, its money is in transit.
 """
 
 from dataclasses import replace

@@ -1,9 +1,9 @@
 """Tests that the same command log produces the same ledger (stored state), however it is split into batches.
 
 `Partition` builds the commands, and `Replay` decides them into an in-memory ledger. Each command gets a
-decision and may emit facts (domain events). Creating and opening an event takes offsets 0 and 1, so the first
-registration has offset 2. A quarantined command is skipped because deciding it raised. A "continuation" is a
-system command that resumes waitlist promotions that did not fit into one decision.
+decision and may emit facts. Creating and opening an event takes offsets 0 and 1, so the first registration
+has offset 2. A quarantined command is skipped because deciding it raised. A "continuation" is a system
+command that resumes waitlist promotions that did not fit into one decision.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Tests of the relay, which publishes committed facts (domain events) from the ledger database to the feed.
+"""Tests of the relay, which publishes committed facts from the ledger database to the feed.
 
 The relay publishes in order and at least once, and then marks its position in the ledger. It also destroys
 the encryption keys of erased people. `feed.published_seqs` lists the published sequence numbers, and

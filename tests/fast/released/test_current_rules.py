@@ -1,9 +1,9 @@
 """Compares the current decision rules with version 10, the last legacy version.
 
-The rules decide each command in a log and emit facts (records of state changes). `compare` replays a log
-under both versions, asserts equal results apart from money and three fields that ticket transfers set, and
-returns the number of commands compared. The lower bounds on that number guard against empty comparisons.
-Money is checked separately: the journal rows must add up to the account balances.
+The rules decide each command in a log and emit facts. `compare` replays a log under both versions, asserts
+equal results apart from money and three fields that ticket transfers set, and returns the number of commands
+compared. The lower bounds on that number guard against empty comparisons. Money is checked separately: the
+journal rows must add up to the account balances.
 """
 
 from __future__ import annotations

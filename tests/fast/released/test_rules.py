@@ -1,8 +1,7 @@
 """Checks that each released version of the decision rules still behaves exactly as in its release.
 
 State is rebuilt by replaying a log of commands, so released rules must never change. A recording holds sample
-logs and, for each command, the decision (accepted or refused) and the facts (state changes) that the release
-produced.
+logs and, for each command, the decision (accepted or refused) and the facts that the release produced.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Tests updating or cancelling one date of a series together with all later ones.
 
 Each person gets one combined mail, with a link (`/r/r1…`) per affected registration. Manually edited dates
-(`by_hand`) are preserved. `fan_out` and `addressees` return the ordinary mails that a recorded state change
-(a fact) would cause, which must not be sent as well. The sample series has six Tuesdays from 18 March 2031.
+(`by_hand`) are preserved. `fan_out` and `addressees` return the ordinary mails that a fact would cause, which
+must not be sent as well. The sample series has six Tuesdays from 18 March 2031.
 """
 
 from __future__ import annotations

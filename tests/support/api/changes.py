@@ -1,7 +1,7 @@
 """Helpers for testing `GET /v1/changes`: a paging client, and concurrent writers of changes.
 
-The endpoint merges two sources: facts (the numbered changes in each partition of the ledger), and changes
-that are stored outside the ledger, such as payment disputes.
+The endpoint merges two sources: facts, and changes that are stored outside the ledger, such as payment
+disputes.
 """
 
 import asyncio

@@ -2,8 +2,7 @@
 database.
 
 Work that a dead process had claimed stays in the backlog until its lease expires and another process
-completes it. In the queries, a decision is the stored outcome of a command, and facts are the numbered
-changes that it caused, from which mails and journal rows are derived.
+completes it. In the queries, a decision is the stored outcome of a command.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Builders of notices (queued mails and webhooks) and delivery results, for tests of delivery stores.
 
-A notice reports a fact: a change in the ledger, identified by its partition and sequence number (`seq`).
+A notice reports a fact, which is identified by its partition and sequence number (`seq`).
 """
 
 from __future__ import annotations

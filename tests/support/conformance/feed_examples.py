@@ -1,7 +1,6 @@
 """Sample messages and a listener, for tests of the feed and the reply channel.
 
-The feed broadcasts facts (numbered changes in the ledger). A reply carries a command's outcome back to the
-process that submitted the command.
+The feed broadcasts facts. A reply carries a command's outcome back to the process that submitted the command.
 """
 
 from __future__ import annotations

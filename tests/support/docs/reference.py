@@ -71,7 +71,7 @@ def operations_page(operations: Iterable[Operation]) -> str:
 
 
 def public_facts() -> dict[str, str]:
-    """Return the description of each kind of ledger change ("fact") that is sent to webhook endpoints."""
+    """Return the description of each kind of fact that is sent to webhook endpoints."""
     return {kind: meaning for kind, meaning in meanings_of(FactKind).items() if kind in PUBLIC_KINDS}
 
 

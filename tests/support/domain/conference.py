@@ -1,7 +1,7 @@
 """A sample conference with add-ons and payments, for tests of the business rules.
 
 `Partition` is the in-memory test harness that runs commands. A `Judgement` is a command's outcome with the
-changes ("facts") that it caused.
+facts that it caused.
 """
 
 from __future__ import annotations

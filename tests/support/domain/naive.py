@@ -1,8 +1,8 @@
 """A slow, simple reference model of the registration rules, to compare with the real implementation.
 
 The model keeps plain lists and recounts everything each time. It shares only value types with the domain;
-every rule is implemented again. Each command handler returns a list of facts (the changes made) or a set of
-refusals, of which the first in `Refusal` is reported.
+every rule is implemented again. Each command handler returns a list of facts or a set of refusals, of which
+the first in `Refusal` is reported.
 
 A category is a ticket type, a pool is a capacity that ticket types share, and a hold is a reservation with a
 deadline. `holder` is a counter that rises with each transfer, which invalidates older links and tickets.

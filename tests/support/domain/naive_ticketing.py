@@ -1,8 +1,8 @@
 """Extends the reference model in `naive.py` to rules version 4: add-ons, access codes, guests and payments.
 
 The model is a simple, slow reimplementation of the domain rules, with which tests compare the real ones. Each
-handler returns the facts (state changes) of a command, or the set of reasons for refusing it. An item is a
-ticket or an add-on, and `needs` counts the seats required from each capacity pool.
+handler returns the facts of a command, or the set of reasons for refusing it. An item is a ticket or an
+add-on, and `needs` counts the seats required from each capacity pool.
 """
 
 from __future__ import annotations

@@ -215,5 +215,5 @@ class Partition:
 
 
 def fact_kinds(judgement: Judgement) -> list[FactKind]:
-    """Return the kinds of the facts (state changes) that a decision produced, in order."""
+    """Return the kinds of the facts that a decision produced, in order."""
     return [fact.kind for fact in judgement.facts]

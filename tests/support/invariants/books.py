@@ -1,6 +1,6 @@
 """Builds histories of registrations and payments, for tests of the invariant checker `check_money`.
 
-A history is a list of facts: the state changes that an in-memory partition produces when it decides commands.
+A history is the facts that an in-memory partition produces when it decides commands.
 Tests tamper with the last fact and expect a violation.
 """
 

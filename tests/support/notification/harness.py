@@ -1,8 +1,8 @@
 """A test harness for the notification service, backed by real decisions on an in-memory ledger.
 
-Deciding a command stores facts (state changes) in the ledger. The planner turns published facts into notices
-(mails or webhooks to deliver), a fan-out creates notices for everybody at an event, and the dispatcher sends
-them. Tests publish the facts and step these components explicitly, so no test waits for a clock.
+Deciding a command stores facts in the ledger. The planner turns published facts into notices (mails or
+webhooks to deliver), a fan-out creates notices for everybody at an event, and the dispatcher sends them.
+Tests publish the facts and step these components explicitly, so no test waits for a clock.
 """
 
 from __future__ import annotations

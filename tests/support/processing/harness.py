@@ -1,8 +1,8 @@
 """A test harness for the processing service, with in-memory adapters and fault injection.
 
 The service has three parts. The processor decides the commands of a log partition and commits the results to
-the ledger (the database). The relay publishes the resulting facts (domain events) to the feed. The ticker
-appends commands when deadlines pass. A grant is the exclusive ownership of a partition.
+the ledger (the database). The relay publishes the resulting facts to the feed. The ticker appends commands
+when deadlines pass. A grant is the exclusive ownership of a partition.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""Stores notices (records of outgoing mails) for the ledger's facts (domain events), so that a
-registration's history lists mails.
+"""Stores notices (records of outgoing mails) for the ledger's facts, so that a registration's history lists
+mails.
 """
 
 from veltrix.domain.notices import addressees

@@ -111,7 +111,7 @@ class Sale:
         judgement = self.submit(
             commands.Transfer(order, f"person-{self.partition.envelope_count}", ENCRYPTED_PAYLOAD, seat)
         )
-        # A single ticket becomes a new registration, which the second recorded change (fact) creates.
+        # A single ticket becomes a new registration, which the second fact creates.
         return order if seat is None else judgement.facts[1].registration.id
 
     def ticket_number(self, order: str, index: int = 0) -> int:

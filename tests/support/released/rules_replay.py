@@ -1,8 +1,8 @@
 """Reads and replays the recordings which prove that a released version of the business rules never changes.
 
-A recording holds command logs with the decisions (accepted or refused) and facts (domain events) that a
-release produced. The replay needs only the records' bytes and append times, so a recording stays valid when
-the code that generated its logs changes.
+A recording holds command logs with the decisions (accepted or refused) and facts that a release produced. The
+replay needs only the records' bytes and append times, so a recording stays valid when the code that generated
+its logs changes.
 """
 
 from __future__ import annotations

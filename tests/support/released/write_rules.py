@@ -1,8 +1,8 @@
 """Records regression logs for new versions of the business rules: `make released-rules NAME=0.7.0`.
 
 Many candidate command logs are decided under each version, and those that cover a new "feature" are kept. A
-feature is a kind of command combined with a code branch, a refusal, a fact (domain event), or a field that
-differs in an adjacent version. `rules_replay.py` replays the recordings.
+feature is a kind of command combined with a code branch, a refusal, a fact, or a field that differs in an
+adjacent version. `rules_replay.py` replays the recordings.
 """
 
 from __future__ import annotations

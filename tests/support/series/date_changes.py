@@ -40,7 +40,7 @@ async def link_of(platform, registration_id):
 
 
 async def notice_kinds(platform, partitions=1):
-    """Return (event id, kind of mail) for each mail that the stored facts (domain events) call for."""
+    """Return (event id, kind of mail) for each mail that the stored facts call for."""
     kinds = []
     for partition in range(partitions):
         for numbered in await platform.ledger.facts(partition, after_seq=-1, limit=1_000):

@@ -1,8 +1,7 @@
 """An end-to-end webhook harness: the real notification service on real stores, posting over HTTP on a manual
 clock.
 
-The service stores a notice (a queued message) for each fact (domain event) and endpoint, and then delivers
-it.
+The service stores a notice (a queued message) for each fact and endpoint, and then delivers it.
 """
 
 from __future__ import annotations

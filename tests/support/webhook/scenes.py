@@ -1,6 +1,6 @@
 """A flaky receiver, sample registrations and a shared assertion for webhook tests.
 
-Each fact (domain event) causes one webhook, and has the id "partition-sequence".
+Each fact causes one webhook, and has the id "partition-sequence".
 """
 
 from __future__ import annotations

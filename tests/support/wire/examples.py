@@ -1,5 +1,4 @@
-"""A fully populated example of each kind of command and fact (domain event), for the golden files of the wire
-format.
+"""A fully populated example of each kind of command and fact, for the golden files of the wire format.
 
 The values are arbitrary but must stay fixed. `ANN` and `BOB` are hashes that identify people. In field names,
 `box` is encrypted personal data, `seat` a ticket number, and `arrival` the log generation and offset packed

@@ -1,4 +1,4 @@
-"""Kafka adapters for the command log, published facts (domain events) and replies to waiting processes.
+"""Kafka adapters for the command log, published facts and replies to waiting processes.
 
 They need the extra `cluster` (confluent-kafka). Each client has one Python thread that waits for librdkafka
 and wakes the event loop once for each burst of messages (see `threads`).

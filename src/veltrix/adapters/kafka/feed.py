@@ -1,7 +1,7 @@
 """Publishes facts through Kafka, and delivers them to the subscribers in this process.
 
-A fact is a domain event that results from deciding a command. Each fact is sent as one CloudEvent, in the
-partition with the same number as its command's partition. The ledger (the database) stores the facts too.
+Each fact is sent as one CloudEvent, in the partition with the same number as its command's partition. The
+ledger (the database) stores the facts too.
 
 A batch is a run of messages. The last message has a header with `next_offset`, the offset of the first
 undecided command. A batch without facts is one message without a value. Subscribers get whole batches, so

@@ -1,4 +1,4 @@
-"""Reads back facts (domain events) that were already published to Kafka, with a separate consumer.
+"""Reads back facts that were already published to Kafka, with a separate consumer.
 
 Facts have a sequence number (`seq`) within their partition. A process that takes over a partition uses the
 last number to learn how far the previous owner had published.

@@ -1,7 +1,7 @@
 """Creates and inspects the Kafka topics, and rejects unsafe topic configurations.
 
-There are three topics: commands (requests to be decided), facts (the resulting domain events) and replies
-(decisions for waiting processes).
+There are three topics: commands (requests to be decided), facts and replies (decisions for waiting
+processes).
 """
 
 from __future__ import annotations

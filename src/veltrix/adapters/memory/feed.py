@@ -1,4 +1,4 @@
-"""In-process publish/subscribe for facts (domain events), and delivery of replies.
+"""In-process publish/subscribe for facts, and delivery of replies.
 
 A reply carries the decision on a command to the process that submitted the command.
 """

@@ -1,9 +1,9 @@
 """The in-memory store of the journal, which lists each organizer's movements of money.
 
-The journal is derived from the facts (domain events) of each log partition. A partition's cursor records how
-far its facts were processed; `append` and `reset` return False if the cursor is not the expected one. States
-are opaque values that the journal's writer keeps between batches. A `JournalRow` wraps the accounting data
-(`row.row`) with its organizer, event and position.
+The journal is derived from the facts of each log partition. A partition's cursor records how far its facts
+were processed; `append` and `reset` return False if the cursor is not the expected one. States are opaque
+values that the journal's writer keeps between batches. A `JournalRow` wraps the accounting data (`row.row`)
+with its organizer, event and position.
 """
 
 from __future__ import annotations

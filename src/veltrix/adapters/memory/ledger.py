@@ -1,9 +1,9 @@
 """The in-memory ledger, which is the reference implementation for the SQLite and PostgreSQL ledgers.
 
-The ledger stores the decision on each command of the log, and the resulting events, registrations and facts
-(domain events). Each log partition has a head: its owner, the owner's term (a fencing token) and the next
-offset to decide. A hold is a registration that reserves capacity until a deadline. Fields named `seats` refer
-to tickets, and `spots` to reserved seats. The ports document the methods.
+The ledger stores the decision on each command of the log, and the resulting events, registrations and facts.
+Each log partition has a head: its owner, the owner's term (a fencing token) and the next offset to decide. A
+hold is a registration that reserves capacity until a deadline. Fields named `seats` refer to tickets, and
+`spots` to reserved seats. The ports document the methods.
 """
 
 from __future__ import annotations

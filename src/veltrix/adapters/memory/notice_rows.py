@@ -2,7 +2,7 @@
 
 A notice is one outgoing mail or webhook, and its target is the mail server or webhook endpoint. A notice is
 open until it has a final status. Ordered notices are webhooks that must reach their endpoint in sequence.
-`partition` and `seq` identify the fact (domain event) that caused a notice.
+`partition` and `seq` identify the fact that caused a notice.
 """
 
 from __future__ import annotations

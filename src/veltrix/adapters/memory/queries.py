@@ -1,9 +1,8 @@
 """Read-only queries on the in-memory ledger, which stores decisions on commands and the resulting state.
 
 The table `seats` holds tickets, `spots` holds reserved seats, and `category` is a ticket type. `arrival`
-numbers registrations in the order of their requests. Facts (domain events) are numbered from 1 in each
-partition, by `seq`. Canonical rows have the same form in every ledger adapter, so that an audit can compare
-ledgers.
+numbers registrations in the order of their requests. Facts are numbered from 1 in each partition, by `seq`.
+Canonical rows have the same form in every ledger adapter, so that an audit can compare ledgers.
 """
 
 from __future__ import annotations

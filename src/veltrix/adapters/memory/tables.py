@@ -1,8 +1,8 @@
 """The tables of the in-memory ledger as dictionaries, with the constraints that a database would enforce.
 
-The ledger stores the decision on each command, the resulting state, and facts (domain events). A batch is
-committed in two steps, so that it is atomic: `check` validates it, and `apply` stores it. A person is
-identified by a keyed hash of their e-mail address.
+The ledger stores the decision on each command, the resulting state, and facts. A batch is committed in two
+steps, so that it is atomic: `check` validates it, and `apply` stores it. A person is identified by a keyed
+hash of their e-mail address.
 """
 
 from __future__ import annotations

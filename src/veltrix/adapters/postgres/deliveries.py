@@ -3,8 +3,8 @@
 A target is the mail server or webhook endpoint that receives a notice. An admin action is a numbered task,
 such as sending notices again. The registration service has read access only.
 
-The column `place` is a notice's insertion number, `partition` and `seq` identify the fact (domain event) that
-caused it, and `fence` rises with state changes, so that stale results are ignored.
+The column `place` is a notice's insertion number, `partition` and `seq` identify the fact that caused it, and
+`fence` rises with state changes, so that stale results are ignored.
 """
 
 from __future__ import annotations

@@ -222,7 +222,7 @@ class PostgresLedger(PostgresQueries):
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
-        """Record that the facts (domain events) up to `seq` are published. `times` has (seq, time) pairs."""
+        """Record that the facts up to `seq` are published. `times` has (seq, time) pairs."""
         self._check_open()
         values = (partition, term.epoch, term.revision, seq, *columns(times, count=2))
         await self._postgres.write(lambda connection: connection.fetchval(_MARK_PUBLISHED, *values))

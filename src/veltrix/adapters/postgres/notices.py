@@ -1,9 +1,9 @@
 """The queue of notices (outgoing mails and webhooks) in PostgreSQL, shared by concurrent processes.
 
-Planners derive notices from facts (domain events) and `record` them; a partition's position is the number of
-its last processed fact. Dispatchers `claim` due notices under a lease, send them, and report the results to
-`finish`. A job (`FanOut`) plans notices for everybody at an event. The logic is in SQL functions, which take
-lists of rows as one array for each column.
+Planners derive notices from facts and `record` them; a partition's position is the number of its last
+processed fact. Dispatchers `claim` due notices under a lease, send them, and report the results to `finish`.
+A job (`FanOut`) plans notices for everybody at an event. The logic is in SQL functions, which take lists of
+rows as one array for each column.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Read-only queries on the PostgreSQL ledger, which stores decisions on commands and the resulting state.
 
 The table `seats` holds tickets, `spots` holds reserved seats, and `category` is a ticket type. A
-registration's `snapshot` is its JSON, and `arrival` orders registrations by request. Facts (domain events)
-are numbered by `seq` in each log partition. The ports `Queries` and `LedgerRows` document the methods.
+registration's `snapshot` is its JSON, and `arrival` orders registrations by request. Facts are numbered by
+`seq` in each log partition. The ports `Queries` and `LedgerRows` document the methods.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """The SQL store of the journal, which lists charges and movements of money (entries), with monthly totals.
 
-The journal is derived from the facts (domain events) of each log partition. A partition's cursor identifies
-the last processed fact by its number `seq`, and by a `mark` that distinguishes different facts with the same
-number. `append` and `reset` return False if the stored cursor is not `before`. States are opaque values that
-the journal's writer keeps between batches, by subject: an event, registration or order.
+The journal is derived from the facts of each log partition. A partition's cursor identifies the last
+processed fact by its number `seq`, and by a `mark` that distinguishes different facts with the same number.
+`append` and `reset` return False if the stored cursor is not `before`. States are opaque values that the
+journal's writer keeps between batches, by subject: an event, registration or order.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Commits a batch of decided commands to the SQLite ledger with a single SQL statement.
 
-A batch has one decision per command, the resulting facts (domain events), and the changed state. The
-fence is the check that this process still owns the log partition and continues at the expected offset.
+A batch has one decision per command, the resulting facts, and the changed state. The fence is the check that
+this process still owns the log partition and continues at the expected offset.
 
 Python releases the GIL for each statement and must win it back from a busy event loop. With a dozen
 statements a batch would wait longer for the GIL than for the disk. So one statement writes the whole batch

@@ -1,4 +1,4 @@
-"""Compresses the stored JSON of registrations and facts (domain events) to less than a quarter of its size.
+"""Compresses the stored JSON of registrations and facts to less than a quarter of its size.
 
 Field names and common values repeat in every row. A Zstandard dictionary that was trained on such rows
 (`scripts/train_dictionary.py`) lets even a single short row compress well. Rows written with schema version 1

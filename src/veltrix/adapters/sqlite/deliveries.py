@@ -3,8 +3,8 @@
 A target is the mail server or webhook endpoint that receives a notice. An admin action is a numbered task,
 such as sending notices again. A held notice waits for an operator to release or drop it.
 
-The column `place` is a notice's row number, `partition` and `seq` identify the fact (domain event) that
-caused it, and `fence` rises with state changes, so that stale results are ignored.
+The column `place` is a notice's row number, `partition` and `seq` identify the fact that caused it, and
+`fence` rises with state changes, so that stale results are ignored.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 Commands come from a partitioned log. The table `partitions` has one row (the head) for each partition, with
 the process that owns it and the next offset to decide. The owner's term, the pair (epoch, revision), is a
-fencing token: a newer term replaces an older one. Facts are domain events, numbered by `seq`, and count as
-relayed once they are published. The port `Ledger` documents the methods.
+fencing token: a newer term replaces an older one. Facts are numbered by `seq`, and count as relayed once they
+are published. The port `Ledger` documents the methods.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
 """The SQLite store of the notification service.
 
-The service reads facts (numbered records of what changed) and plans notices for them. A notice is one mail or
-webhook to deliver, and a job creates notices for everybody registered for an event. The inbox stores the
-sequence number of the last fact processed in each partition. A held notice may have been sent before a
-restore, so it waits to be released.
+The service reads facts and plans notices for them. A notice is one mail or webhook to deliver, and a job
+creates notices for everybody registered for an event. The inbox stores the sequence number of the last fact
+processed in each partition. A held notice may have been sent before a restore, so it waits to be released.
 
 In the SQL, `place` is a row id, and incrementing `fence` invalidates a delivery attempt in progress.
 """

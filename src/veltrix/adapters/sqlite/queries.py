@@ -1,6 +1,6 @@
 """Read-only queries on the SQLite ledger, the authoritative store of events and registrations.
 
-The ledger also holds a decision (the outcome) for each command, the facts (changes) that it caused, and each
+The ledger also holds a decision (the outcome) for each command, the facts that it caused, and each
 partition's head (how far its log is processed). Decisions are indexed by command and by person in batches
 (`decision_index.py`), so those lookups combine the indexed blocks with the newest, unindexed decisions.
 

@@ -1,8 +1,8 @@
 """Encodes replies and published facts for child processes, sending each fact to a child only once.
 
-A fact is a numbered record of a change. The reply to a command contains the resulting fact (`Reply.own`), and
-the same fact is later published to all processes. The main process encodes it once, and publishes only its
-sequence number to the child that received the reply.
+The reply to a command contains the resulting fact (`Reply.own`), and the same fact is later published to all
+processes. The main process encodes it once, and publishes only its sequence number to the child that received
+the reply.
 """
 
 from __future__ import annotations

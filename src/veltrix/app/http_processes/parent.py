@@ -1,8 +1,8 @@
 """Starts the HTTP child processes from the main process, and handles their remote calls.
 
 Children send commands (write requests) to be appended to the log. The main process returns a reply with each
-command's outcome (its decision), and broadcasts the resulting changes (facts) to all children. A child's
-`address` is its unique name.
+command's outcome (its decision), and broadcasts the resulting facts to all children. A child's `address` is
+its unique name.
 """
 
 from __future__ import annotations

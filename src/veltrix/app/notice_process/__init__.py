@@ -1,6 +1,5 @@
 """Runs the notification service in a child process, so that mails and webhooks do not slow registrations.
 
-Only this process writes `notices.db`, the delivery queue. As in a cluster, it receives facts (the changes to
-notify about) on a best-effort basis, and reads missed facts from the ledger database. It can therefore be
-killed at any time.
+Only this process writes `notices.db`, the delivery queue. As in a cluster, it receives facts on a best-effort
+basis, and reads missed facts from the ledger database. It can therefore be killed at any time.
 """

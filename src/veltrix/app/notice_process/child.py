@@ -1,8 +1,7 @@
 """Entry point of the notification child process of `veltrix serve`.
 
-The child receives facts (records of changes) from the main process, and sends notices (mails and webhooks)
-for them. It also learns how many HTTP requests are held open waiting for their result, and delays mail while
-there are many.
+The child receives facts from the main process, and sends notices (mails and webhooks) for them. It also
+learns how many HTTP requests are held open waiting for their result, and delays mail while there are many.
 """
 
 from __future__ import annotations

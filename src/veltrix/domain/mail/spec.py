@@ -1,6 +1,6 @@
 """`MailSpec` and its parts, which describe each kind of mail in `kinds.py`.
 
-Most mails are triggered by a fact, a recorded change of an event or registration.
+Most mails are triggered by a fact.
 """
 
 from __future__ import annotations

@@ -4,9 +4,8 @@ Suppose that the terms refund 80% of a paid €50 ticket. If the buyer or attend
 €10 are kept as a fee. If the organizer cancels it, €40 are promised, and the organizer decides about the
 other €10 later.
 
-The rule edits `after`, a copy of the registration, and returns it in a fact, the record of the change.
-Lookups return a `StepResult` to refuse the command. In stored fields, `seats` holds the tickets and `seat` is
-a ticket's number.
+The rule edits `after`, a copy of the registration, and returns it in a fact. Lookups return a `StepResult` to
+refuse the command. In stored fields, `seats` holds the tickets and `seat` is a ticket's number.
 """
 
 from __future__ import annotations

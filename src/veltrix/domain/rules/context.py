@@ -1,6 +1,6 @@
 """The context that every rule receives with its command, and helpers that build a rule's result.
 
-A rule is a pure function that accepts a command with facts (the changes to record) or refuses it.
+A rule is a pure function that accepts a command with facts or refuses it.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Rules for an event's life cycle: create, change, open, close, cancel, end, delete, remind, and edit days.
 
-Each rule refuses its command (`body`) or returns facts (recorded changes) with the event's next version.
-`spec` is the event's settings. `context.has(Fix.…)` tells whether a later correction of the rules applies to
-the command, so that old command logs replay unchanged.
+Each rule refuses its command (`body`) or returns facts with the event's next version. `spec` is the event's
+settings. `context.has(Fix.…)` tells whether a later correction of the rules applies to the command, so that
+old command logs replay unchanged.
 """
 
 from __future__ import annotations

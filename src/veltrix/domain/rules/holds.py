@@ -4,7 +4,7 @@ For example, Ada's registration is `HELD` until she pays, with one deadline for 
 she later adds a dinner, the registration stays `CONFIRMED` and only that add-on is held. `hold_deadline_ms`
 is then the earliest deadline of her add-ons. No hold outlasts its event: `hold_end_ms` applies that cap.
 
-Each rule returns a `StepResult`: a refusal, or the facts (state changes) of the accepted command.
+Each rule returns a `StepResult`: a refusal, or the facts of the accepted command.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Adds derived data to each fact (a recorded state change) about a registration.
+"""Adds derived data to each fact about a registration.
 
 After a rule has produced a fact, `complete_fact` assigns reserved seats, updates the account, computes the
 rows for the accounting journal and corrects the invoice. Individual rules therefore need not do so.

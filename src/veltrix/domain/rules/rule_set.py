@@ -1,7 +1,7 @@
 """The interface to one version of the business rules.
 
-The decider turns each logged command into facts (recorded state changes). Replaying the log must give the
-same facts, so the rules are versioned and the decider calls them only through a `RuleSet`.
+The decider turns each logged command into facts. Replaying the log must give the same facts, so the rules are
+versioned and the decider calls them only through a `RuleSet`.
 """
 
 from __future__ import annotations

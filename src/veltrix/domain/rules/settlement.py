@@ -35,7 +35,7 @@ from veltrix.domain.waitlist_promotion import can_seat, has_room, must_queue, ta
 
 
 class Settlement(NamedTuple):
-    """How the effect of a payment is recorded: the kind of fact (state change), and its reason."""
+    """How the effect of a payment is recorded: the kind of fact, and its reason."""
 
     kind: FactKind
     reason: str | None = None

@@ -1,8 +1,8 @@
 """Checks the rules of admission: approvals, invitations, the organizer's guests and limits on unpaid tickets.
 
-The checks replay the facts (stored state changes) of a test run and yield a message per violation. `before`
-and `after` are a registration's states around one fact, and a notice is a queued notification. In stored
-fields, `seats` are tickets and `category` is a ticket type.
+The checks replay the facts of a test run and yield a message per violation. `before` and `after` are a
+registration's states around one fact, and a notice is a queued notification. In stored fields, `seats` are
+tickets and `category` is a ticket type.
 """
 
 from __future__ import annotations

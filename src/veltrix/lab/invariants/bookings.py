@@ -1,7 +1,7 @@
 """Checks that a booking is confirmed completely or not at all.
 
 A booking orders several dates of a series together, with one registration per date. The check replays the
-facts (stored state changes) of a test run.
+facts of a test run.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Checks that a test run never oversold an event, and that it served the waitlist in order.
 
-A model replays the facts (stored state changes) and recomputes the usage of each pool, a capacity that ticket
-types share. It is independent of the decider, the production code that accepts orders, so that it can reveal
-the decider's bugs.
+A model replays the facts and recomputes the usage of each pool, a capacity that ticket types share. It is
+independent of the decider, the production code that accepts orders, so that it can reveal the decider's bugs.
 
 A seat is one unit of a pool's capacity, a party is the people of one registration, and its "need" is the
 seats that it takes from each pool. `before` and `after` are a registration's states around one fact. The

@@ -1,7 +1,7 @@
 """Checks events with several days (courses): their period, reminders, refunds and notifications (notices).
 
-The checks replay the facts (stored state changes) of a test run and yield a message per violation. When a day
-is cancelled with a refund, each ticket's price must be reduced once by that day's share.
+The checks replay the facts of a test run and yield a message per violation. When a day is cancelled with a
+refund, each ticket's price must be reduced once by that day's share.
 """
 
 from __future__ import annotations

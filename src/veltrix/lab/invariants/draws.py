@@ -1,9 +1,9 @@
 """Checks that each entry of a draw (ticket lottery) is decided once, as the draw protocol prescribes.
 
 When a draw closes, its list of entries is fixed and published. The ranking then follows from that list, a
-secret, and the signature of a public randomness beacon. The checks replay the facts (stored state changes) of
-a test run. `DrawAudit` shares its implementation with the production code, so this module also reimplements
-the protocol from `docs/api/draw-protocol.md` to find bugs in the shared code.
+secret, and the signature of a public randomness beacon. The checks replay the facts of a test run.
+`DrawAudit` shares its implementation with the production code, so this module also reimplements the protocol
+from `docs/api/draw-protocol.md` to find bugs in the shared code.
 """
 
 from __future__ import annotations

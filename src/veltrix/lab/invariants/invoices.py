@@ -1,8 +1,8 @@
 """Checks that invoices are numbered without gaps, never change, match the charges and list only sold tickets.
 
-The checks replay the facts (stored state changes) of a test run and yield a message per violation. An order
-is all that one buyer is charged for, and may span several registrations, such as the dates of a course.
-`seats` holds a registration's tickets, or an invoice line's ticket numbers.
+The checks replay the facts of a test run and yield a message per violation. An order is all that one buyer is
+charged for, and may span several registrations, such as the dates of a course. `seats` holds a registration's
+tickets, or an invoice line's ticket numbers.
 
 The "old rules" are versions 10 and earlier of the business rules. They stored no `account` on a registration,
 and split an invoice when a ticket was transferred. `Invoice.received` marks the recipient's part.

@@ -18,9 +18,9 @@ def leaked_join_links(
 ) -> Iterator[str]:
     """Report mails that reveal the join link to somebody without a ticket.
 
-    A fact (a stored state change) causes a notice (a queued notification), which is later rendered as the
-    mail `mails[notice.id]`. The mail may therefore reflect any state of the registration from that fact on,
-    and the recipient must have a confirmed ticket in at least one of these states.
+    A fact causes a notice (a queued notification), which is later rendered as the mail `mails[notice.id]`.
+    The mail may therefore reflect any state of the registration from that fact on, and the recipient must
+    have a confirmed ticket in at least one of these states.
     """
     urls, versions = dict[str, str](), defaultdict[str, list[tuple[int, Registration]]](list)
     for numbered in facts:

@@ -1,9 +1,9 @@
 """Checks the consistency of the ledger, the database that stores the results of all commands.
 
 Commands are read from a partitioned log. For each log offset the ledger stores one decision, with the
-resulting facts (state changes), which are numbered by `seq` and then published by a relay. A partition's
-`PartitionHead` holds its positions, its owner, and the owner's term (a fencing token). The checks do not use
-the code that makes the decisions, so they do not repeat its mistakes.
+resulting facts, which are numbered by `seq` and then published by a relay. A partition's `PartitionHead`
+holds its positions, its owner, and the owner's term (a fencing token). The checks do not use the code that
+makes the decisions, so they do not repeat its mistakes.
 """
 
 from __future__ import annotations

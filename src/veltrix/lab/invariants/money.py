@@ -1,9 +1,9 @@
 """Checks that no money is lost or counted twice, paid tickets do not expire, refund terms are honoured, and a
 transferred ticket has one owner.
 
-The checks replay the facts (stored state changes) of a test run. `before` and `after` are a registration's
-states around one fact. A registration's account divides its money into pots by purpose. In stored fields,
-`seats` are tickets and `kept_minor` is a cancellation fee.
+The checks replay the facts of a test run. `before` and `after` are a registration's states around one fact. A
+registration's account divides its money into pots by purpose. In stored fields, `seats` are tickets and
+`kept_minor` is a cancellation fee.
 """
 
 from __future__ import annotations

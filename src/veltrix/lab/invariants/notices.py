@@ -1,7 +1,7 @@
 """Checks that a test run sent each notification exactly as often as it should.
 
-A fact (a stored state change) causes one notice (a queued message) for each recipient and channel. A process
-claims a notice with a lease and a fencing token (`fence`), sends it, and records the result.
+A fact causes one notice (a queued message) for each recipient and channel. A process claims a notice with a
+lease and a fencing token (`fence`), sends it, and records the result.
 
 Two kinds of notice are delayed: a request to pay online, and a draw's result for an entry that was
 waitlisted. Like reminders, they are stored under the negative partition number `FOLLOW_UP_PARTITION_BASE -

@@ -1,8 +1,8 @@
 """Checks online payments after a test run, by comparing the provider's records with the registrations.
 
-Everybody who paid must have a ticket or a refund, and nobody may have a priced ticket without paying. Facts
-are the stored state changes, and a rebooking moves a registration to another event of a series. In stored
-fields, `seats` are tickets, `kept_minor` is a cancellation fee, and `passed_on` marks a transferred ticket.
+Everybody who paid must have a ticket or a refund, and nobody may have a priced ticket without paying. A
+rebooking moves a registration to another event of a series. In stored fields, `seats` are tickets,
+`kept_minor` is a cancellation fee, and `passed_on` marks a transferred ticket.
 """
 
 from __future__ import annotations

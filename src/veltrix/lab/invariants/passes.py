@@ -1,8 +1,7 @@
 """Checks multi-visit passes: nobody uses more visits than they bought, and each visit pays for one order.
 
 A pass is a registration whose stored field `card` lists the used visits. A registration that is paid with a
-pass has the field `visit`, in which `visit.card` is the pass's id. The check replays the facts (stored state
-changes) of a test run.
+pass has the field `visit`, in which `visit.card` is the pass's id. The check replays the facts of a test run.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Checks the assignment of reserved seats by replaying an event's facts (stored state changes).
+"""Checks the assignment of reserved seats by replaying an event's facts.
 
 1. No seat ever has two tickets.
 2. Exactly the held and confirmed tickets of a price area (pool) occupy its seats, and the database agrees.

@@ -1,8 +1,7 @@
 """Checks invoices and money after an older backup was restored in a test run.
 
-A restore loses recent facts (stored state changes), but not their external effects: issued invoices, refunds
-that the bank has sent, and payments at the provider. The checks compare the restored state with these
-effects.
+A restore loses recent facts, but not their external effects: issued invoices, refunds that the bank has sent,
+and payments at the provider. The checks compare the restored state with these effects.
 """
 
 from __future__ import annotations

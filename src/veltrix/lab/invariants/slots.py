@@ -1,4 +1,4 @@
-"""Checks time slots, the bookable times within an event, against the facts (state changes) of a test run.
+"""Checks time slots, the bookable times within an event, against the facts of a test run.
 
 A slot row defines a sequence of slots, whose keys are `<row key>/<number>`. A swap moves a ticket to another
 slot. `before` and `after` are a registration's states around one fact, and `category` is a ticket type.

@@ -1,7 +1,7 @@
 """Checks the add-ons, access codes and payment of a registration's tickets.
 
-`capacity.py` calls these checks for each fact (stored state change) of a test run, with the registration
-`before` and `after` the fact. In stored fields, `seats` are tickets and `category` is a ticket type.
+`capacity.py` calls these checks for each fact of a test run, with the registration `before` and `after` the
+fact. In stored fields, `seats` are tickets and `category` is a ticket type.
 """
 
 from __future__ import annotations

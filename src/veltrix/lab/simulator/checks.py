@@ -1,8 +1,8 @@
 """Checks the invariants of a finished simulation. Each check returns its violations as messages.
 
-The checks compare exchanges (recorded requests with their responses), the command log, facts (the changes
-that commands caused) and notices (queued mails). A `place` is a (partition, offset) in the log, a link is a
-buyer's secret token for a registration, and a `box` is encrypted personal data.
+The checks compare exchanges (recorded requests with their responses), the command log, facts and notices
+(queued mails). A `place` is a (partition, offset) in the log, a link is a buyer's secret token for a
+registration, and a `box` is encrypted personal data.
 """
 
 from __future__ import annotations

@@ -97,9 +97,7 @@ class EngineLedger(MemoryLedger):
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
-        """Record the sequence number up to which the partition's facts (recorded changes) have been
-        published.
-        """
+        """Record the sequence number up to which the partition's facts have been published."""
         await super().relayed(partition, term, seq, times)
         self._record_write("relayed", partition, term, seq, times)
 

@@ -107,7 +107,7 @@ class Shop:
         self.providers = {"stripe": cast(PaymentProvider, provider)}
 
     async def has_journal_of(self, partition: int, facts: Sequence[NumberedFact]) -> bool:
-        """Return whether the journal has caught up with the given facts (recorded changes) of a partition."""
+        """Return whether the journal has caught up with the given facts of a partition."""
         last_seq = next((fact.seq for fact in reversed(facts) if concerns_journal(fact.fact)), 0)
         return (await self.stored_journal.cursors()).get(partition, Cursor()).seq >= last_seq
 

@@ -1,7 +1,7 @@
 """Simulates the best-effort messages of the processing service, which may arrive late, twice or never.
 
-Facts (committed changes) are broadcast to all subscribers. A reply carries a command's result to the process
-that submitted the command.
+Facts are broadcast to all subscribers. A reply carries a command's result to the process that submitted the
+command.
 """
 
 from __future__ import annotations

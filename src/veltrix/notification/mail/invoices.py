@@ -26,7 +26,7 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     order = order_of(registration) if previous_holder is None else previous_holder.order
     invoices = invoices_of(registration, order)
     kind = NoticeKind(data.notice.kind)
-    # The mail was caused by a recorded change (fact), and not by a change of the event itself.
+    # The mail was caused by a fact, and not by a change of the event itself.
     announces_order_change = kind.spec.source is Source.FACT and data.fact.event_after is None
     attached = [
         invoice for invoice in invoices if invoice.version == registration.version and announces_order_change

@@ -1,9 +1,9 @@
 """`veltrix restore`: makes the stores consistent after a backup was restored or the command log was lost.
 
 **The ledger (the state database) is older than the log:** the missing commands are replayed. They must
-produce the same facts (recorded changes) as were published before, byte for byte. The resulting notices
-(mails and webhooks) may already have been sent, so they are held for an operator. Erasures of personal data
-are repeated before any service can read the data.
+produce the same facts as were published before, byte for byte. The resulting notices (mails and webhooks) may
+already have been sent, so they are held for an operator. Erasures of personal data are repeated before any
+service can read the data.
 
 **The log was replaced:** the new log becomes the next generation. Its offsets continue above all earlier
 offsets, so that orders' arrival numbers stay ordered and unique.

@@ -405,7 +405,7 @@ class PersonalDataExportOperations:
         ]
 
     async def _payload_of(self, decision: Decision, fact: NumberedFact | None) -> EncryptedPayload | None:
-        """Return a request's encrypted personal data, from the recorded change (fact) that it caused."""
+        """Return a request's encrypted personal data, from the fact that it caused."""
         registration = None if fact is None else fact.fact.registration
         if fact is None or registration is None or not decision.key_id:
             return None

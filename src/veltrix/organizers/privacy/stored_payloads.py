@@ -1,9 +1,8 @@
 """Finds every version of the encrypted personal data of some events, so that its keys can be destroyed.
 
 The command log has all versions, and the ledger database knows where an event's commands are. Where a log was
-lost, the only remaining copies are in the facts, the changes that the ledger recorded for each command.
-Invoices are left out, because the law requires them to be kept. Stored commands and tickets have their
-encrypted payload in the field `box`.
+lost, the only remaining copies are in the facts. Invoices are left out, because the law requires them to be
+kept. Stored commands and tickets have their encrypted payload in the field `box`.
 """
 
 from __future__ import annotations

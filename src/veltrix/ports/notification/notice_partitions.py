@@ -1,8 +1,8 @@
 """Encodes the origin of a notice (one mail or webhook to one recipient) in its partition number.
 
-A notice names its cause by a partition and a sequence number (`Notice.seq`). Usually the cause is a fact: a
-state change, numbered within one partition (shard) of the command log. A recipient gets only one notice for
-each such pair, so further notices need artificial partitions. For a fact in partition 3, these are:
+A notice names its cause by a partition and a sequence number (`Notice.seq`). Usually the cause is a fact. A
+recipient gets only one notice for each such pair, so further notices need artificial partitions. For a fact
+in partition 3, these are:
 
 - 10003, 20003 and so on for webhooks about changes derived from the fact, such as an issued invoice;
 - -19 for a later mail, such as a payment reminder.

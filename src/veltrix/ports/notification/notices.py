@@ -1,9 +1,9 @@
 """The interfaces to the delivery queue of notices.
 
-A notice is one mail or webhook to one recipient, usually about a fact (a committed state change). A target is
-the endpoint or mail server that receives it. A held notice may already have been sent, and waits for an
-operator's decision. The notification service writes through `Notices`, and the API and metrics read through
-`Deliveries`. `admin_actions.py` defines a third interface to the same store.
+A notice is one mail or webhook to one recipient, usually about a fact. A target is the endpoint or mail
+server that receives it. A held notice may already have been sent, and waits for an operator's decision. The
+notification service writes through `Notices`, and the API and metrics read through `Deliveries`.
+`admin_actions.py` defines a third interface to the same store.
 """
 
 from __future__ import annotations

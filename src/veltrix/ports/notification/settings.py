@@ -71,7 +71,7 @@ class Endpoint:
     organizer: str
     url: str
     kinds: frozenset[str] = frozenset()
-    """The kinds of facts (state changes) to post. Empty means all kinds."""
+    """The kinds of facts to post. Empty means all kinds."""
     ordered: bool = False
     """Whether each webhook waits until the event's previous webhook is finished."""
     on_unknown: OnUnknown = OnUnknown.RETRY

@@ -1,7 +1,7 @@
 """Streams an event's free seats as server-sent events: GET /v1/events/{event}/seats/stream.
 
-One task per watched event reloads the counts, at a limited rate, when a fact (a committed state change)
-arrives. All clients share the encoded result.
+One task per watched event reloads the counts, at a limited rate, when a fact arrives. All clients share the
+encoded result.
 """
 
 from __future__ import annotations

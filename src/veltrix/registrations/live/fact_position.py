@@ -1,7 +1,6 @@
 """The base class for in-memory caches of an event's recent facts, used by change streams and check-in lists.
 
-A fact is a state change committed to the ledger (the main database). Facts are numbered consecutively within
-a log partition.
+Facts are numbered consecutively within a log partition.
 """
 
 from __future__ import annotations

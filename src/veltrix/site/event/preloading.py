@@ -37,7 +37,7 @@ class EventPreloader:
         self._is_due = False
 
     def apply_fact(self, fact: NumberedFact) -> None:
-        """Schedule a reload if the fact (the record of a committed change) created or changed an event."""
+        """Schedule a reload if the fact created or changed an event."""
         if fact.fact.event_after is not None:
             self._is_due = True
             if fact.fact.event in self._loaded:

@@ -1,7 +1,7 @@
 """Tests that a Kafka producer is replaced after a fatal error, using mock brokers.
 
 A broker that has lost the end of its log causes such an error. Both producers are covered: `Appender` writes
-commands, and `KafkaFeed` publishes facts (domain events).
+commands, and `KafkaFeed` publishes facts.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Concurrent queries for the last fact (domain event) published to a Kafka partition."""
+"""Concurrent queries for the last fact published to a Kafka partition."""
 
 from __future__ import annotations
 

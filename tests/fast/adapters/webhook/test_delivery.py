@@ -1,8 +1,8 @@
 """Tests of webhook delivery from the notification service to a local HTTP receiver.
 
-Each fact (domain event) creates one notice (outgoing message) per endpoint, which is duplicated only if an
-attempt's outcome is unknown. `publish_three_registrations` publishes five facts: the event's creation and
-opening, and three confirmations. `acts` provides the behaviours of the receiver.
+Each fact creates one notice (outgoing message) per endpoint, which is duplicated only if an attempt's outcome
+is unknown. `publish_three_registrations` publishes five facts: the event's creation and opening, and three
+confirmations. `acts` provides the behaviours of the receiver.
 """
 
 from __future__ import annotations

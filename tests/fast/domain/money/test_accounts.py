@@ -4,8 +4,8 @@ Each order has an account that assigns every cent to a pot: price, fee, owed as 
 organizer has yet to choose between fee and refund) and so on. The journal records the movements between pots,
 and `JournalSums` checks that they add up.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). Some
-sequences start under the old version 10 of the business rules and upgrade halfway.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. Some sequences start under
+the old version 10 of the business rules and upgrade halfway.
 """
 
 from collections import Counter

@@ -2,8 +2,7 @@
 
 Cancelling one day of a multi-day event (`CancelDay`) lowers each ticket's price by that day's share. A
 background job applies this to one order at a time (`RefundDay`), so other commands can arrive first. Commands
-go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). Amounts
-(`_minor`) are in cents.
+go to an in-memory `Partition`, which returns a decision and its facts. Amounts (`_minor`) are in cents.
 """
 
 from dataclasses import replace

@@ -3,11 +3,11 @@ documents.
 
 An invoice is corrected by a credit note followed by a new invoice.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
-Amounts (`_minor`) are in cents. Tax rates (`_bp`) are in hundredths of a percent. A hold reserves an unpaid
-order's seats until a deadline. After a ticket transfer, the buyer and the new holder each have their own
-order within the registration. A rules version is a numbered revision of the business rules; old versions stay
-in use for replay and upgrades.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. Amounts (`_minor`) are in
+cents. Tax rates (`_bp`) are in hundredths of a percent. A hold reserves an unpaid order's seats until a
+deadline. After a ticket transfer, the buyer and the new holder each have their own order within the
+registration. A rules version is a numbered revision of the business rules; old versions stay in use for
+replay and upgrades.
 """
 
 from __future__ import annotations

@@ -4,9 +4,8 @@ An unmatched payment ("question") is a bank payment that awaits the organizer's 
 unpaid order's seats until a deadline. `held_money` lists an order's unrefunded payments as (source, cents,
 reference).
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). The
-sample conference sells the tickets `std` (€300) and `student` (€100), and the add-ons `rust` (a workshop,
-€50) and `dinner` (€40).
+Commands go to an in-memory `Partition`, which returns a decision and its facts. The sample conference sells
+the tickets `std` (€300) and `student` (€100), and the add-ons `rust` (a workshop, €50) and `dinner` (€40).
 """
 
 from __future__ import annotations

@@ -4,9 +4,9 @@ A hold reserves an unpaid order's seats, by default for 30 minutes. A payment is
 still complete it at the provider; after the deadline it is "closing" until the provider confirms that it is
 closed.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
-`addressees` returns who is notified of a fact. The sample conference sells the tickets `std` (€300) and
-`student` (€100), and the add-ons `rust` (a workshop, €50) and `dinner` (€40).
+Commands go to an in-memory `Partition`, which returns a decision and its facts. `addressees` returns who is
+notified of a fact. The sample conference sells the tickets `std` (€300) and `student` (€100), and the add-ons
+`rust` (a workshop, €50) and `dinner` (€40).
 """
 
 from dataclasses import replace

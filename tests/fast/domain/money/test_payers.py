@@ -5,7 +5,7 @@ The sample conference sells the tickets `std` (€300) and `student` (€100), a
 `FIRST_PAYMENT_ID` and `LATER_PAYMENT_ID` are the ids of a first and a second online payment, and
 `automatic_refunds` lists the cents to be refunded to each. `ENCRYPTED_PAYLOAD` stands for personal data.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
+Commands go to an in-memory `Partition`, which returns a decision and its facts.
 """
 
 from dataclasses import replace

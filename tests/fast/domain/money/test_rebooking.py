@@ -4,8 +4,8 @@ Rebooking holds seats at the new occurrence, sends `LeaveOccurrence` for the old
 `JoinOccurrence` for the new one. In between, the accounting journal shows the money as in transit. Money is
 "undecided" while the organizer has yet to choose between refunding it and keeping it as a fee.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
-Amounts (`_minor`) are in cents.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. Amounts (`_minor`) are in
+cents.
 """
 
 from dataclasses import replace

@@ -8,8 +8,8 @@ then 50% until 7 days before. Money that is neither owed nor kept as a fee is "u
 `std` (€300) and `student` (€100), and the add-ons `rust` (a workshop, €50) and `dinner` (€40). Amounts
 (`_minor`) are in cents.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). A
-rules version is a numbered revision of the business rules; old versions stay in use for replay and upgrades.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. A rules version is a numbered
+revision of the business rules; old versions stay in use for replay and upgrades.
 """
 
 from dataclasses import replace

@@ -2,7 +2,7 @@
 
 In the code, a `spot` is a reserved seat such as "/B/8" (row B, seat 8), whereas `seat` and `seats` refer to
 tickets. `hall` is the seating plan. Commands go to an in-memory `Partition`, which returns a decision and its
-facts (recorded state changes).
+facts.
 """
 
 from dataclasses import replace

@@ -1,7 +1,7 @@
 """Tests of `check_bookings`, which verifies that dates booked together are confirmed all or none.
 
-The check reads facts (domain events). An in-memory partition produces them under the rules version that
-introduced bookings, returning a judgement with the facts of each command.
+The check reads facts. An in-memory partition produces them under the rules version that introduced bookings,
+returning a judgement with the facts of each command.
 """
 
 from dataclasses import replace

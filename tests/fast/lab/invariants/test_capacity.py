@@ -1,8 +1,8 @@
 """Tests of `check_seats`, which detects overselling, invalid status changes and unfair waitlist order.
 
-The check replays an event's facts (domain events), which the tests build directly. Opening the event is at
-log offset 1, and each further command is one offset and one second later. In messages, "0/4" means partition
-0, offset 4. A pool is a capacity, and a hold is a reservation with a deadline.
+The check replays an event's facts, which the tests build directly. Opening the event is at log offset 1, and
+each further command is one offset and one second later. In messages, "0/4" means partition 0, offset 4. A
+pool is a capacity, and a hold is a reservation with a deadline.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Tests that `check_draws` reports violations of the draw (ticket lottery) protocol.
 
 A draw closes its entry list, picks a future round of a public randomness beacon, and reveals the server's
-secret with that round's signature, which together determine the results. Each case corrupts the facts (domain
-events) of a valid draw.
+secret with that round's signature, which together determine the results. Each case corrupts the facts of a
+valid draw.
 """
 
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Tests that the simulator's invoice checks accept valid facts (domain events) and report corrupted invoices.
+"""Tests that the simulator's invoice checks accept valid facts and report corrupted invoices.
 
 The recorder runs commands through the real business rules, for tickets at 100 cents, and collects the facts.
 Cancelling an invoiced ticket leaves three documents: the invoice, its cancellation and a new invoice.

@@ -1,9 +1,9 @@
 """Tests of the simulator's consistency checks on one partition (shard) of the ledger, the database of
 decisions.
 
-Each command in the log gets one decision at its offset, which produces consecutively numbered facts (domain
-events). A relay publishes committed facts. The head records the next offset and fact number, the relay's
-progress, and the owning process with its term (a fencing token).
+Each command in the log gets one decision at its offset, which produces consecutively numbered facts. A relay
+publishes committed facts. The head records the next offset and fact number, the relay's progress, and the
+owning process with its term (a fencing token).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Tests that the simulator's money checks accept valid facts (domain events) and report corrupted ones.
+"""Tests that the simulator's money checks accept valid facts and report corrupted ones.
 
 The recorder runs commands through the real business rules, for tickets at 100 cents, and collects the facts.
 Its `violations(change)` applies `change` to the last fact before checking. A `Transfer` gives a ticket to

@@ -1,8 +1,8 @@
 """Tests of the simulator's checks on notices (outgoing mails and webhooks).
 
-A fact (domain event) must cause one notice per recipient, which the receiving server accepts or refuses. To
-send a notice, a worker claims it with a lease and an increasing fencing token (`fence`). Each check yields a
-message per violation.
+A fact must cause one notice per recipient, which the receiving server accepts or refuses. To send a notice, a
+worker claims it with a lease and an increasing fencing token (`fence`). Each check yields a message per
+violation.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 ticket.
 
 A pass (stored as "card") is sold through an event of its own. A visit takes two commands: one deducts it from
-the pass, and one registers for the date. The check reads their facts (domain events). `PASSES` is the version
-of the business rules that introduced passes.
+the pass, and one registers for the date. The check reads their facts. `PASSES` is the version of the business
+rules that introduced passes.
 """
 
 from dataclasses import replace

@@ -1,9 +1,8 @@
 """Tests that the simulator's `check_seats` detects invalid add-ons, access codes, payments and ticket
 transfers.
 
-Most tests record valid facts (domain events) from the real business rules, and corrupt the last one. A
-registration's `seats` are its tickets and add-ons, and `addons=((0, "rust"),)` adds the Rust workshop to the
-first ticket.
+Most tests record valid facts from the real business rules, and corrupt the last one. A registration's `seats`
+are its tickets and add-ons, and `addons=((0, "rust"),)` adds the Rust workshop to the first ticket.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Tests of the server-sent event streams for an event's organizer and for a registration's holder.
 
-Organizers receive facts (recorded changes), whose ids are `<partition>-<sequence number>`. Facts arrive
-through the feed, with the ledger (database) as the fallback. Holders receive their registration and its
-notices (mails). `StreamClient.events` holds (name, id, data) tuples, and ": beat" is the heartbeat comment.
+Organizers receive facts, whose ids are `<partition>-<sequence number>`. Facts arrive through the feed, with
+the ledger (database) as the fallback. Holders receive their registration and its notices (mails).
+`StreamClient.events` holds (name, id, data) tuples, and ": beat" is the heartbeat comment.
 """
 
 from __future__ import annotations

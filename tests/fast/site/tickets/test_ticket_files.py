@@ -67,7 +67,7 @@ async def test_calendar_sequence_rises_when_the_event_moves():
             assert (await platform.organizer.patch(f"/v1/events/{event}", json=times)).status_code == 200
         facts = await platform.ledger.facts(partition=0, after_seq=0, limit=100)
         assert sequences[0] < sequences[1]
-        # Facts are numbered changes. `facts[-2]` is the first move, which the second download includes.
+        # `facts[-2]` is the first move, which the second download includes.
         assert sequences[1] >= facts[-2].seq
 
 

@@ -1,8 +1,7 @@
 """Conformance tests for the two channels on which the processing service reports its results.
 
-`Feed` broadcasts facts (committed changes, numbered per log partition) with `publish(partition, facts,
-next_offset)`. `Replies` returns a command's outcome to the process that submitted it. Both deliver in order,
-on a best-effort basis, and never block the sender.
+`Feed` broadcasts facts with `publish(partition, facts, next_offset)`. `Replies` returns a command's outcome
+to the process that submitted it. Both deliver in order, on a best-effort basis, and never block the sender.
 """
 
 from __future__ import annotations

@@ -1,5 +1,4 @@
-"""Conformance tests for `JournalStore`, which holds accounting rows derived from facts (changes in the
-ledger).
+"""Conformance tests for `JournalStore`, which holds accounting rows derived from facts.
 
 A row is a `Charge` (an amount owed) or an `Entry` (money that moves between "pots", here from outside to a
 ticket's price). A cursor per log partition marks the last processed fact, and `append` advances it by

@@ -1,9 +1,8 @@
 """Conformance tests for `Ledger`, the database of events, registrations, decisions and facts.
 
-A decision is the outcome of one command in the log, and facts are the numbered changes that it caused. The
-owner of a log partition commits each batch in one transaction, fenced by its term (an increasing ownership
-number). Constraints reject faulty batches. The head is the partition's position in the log. Most methods of
-the ledger take the partition as their first argument.
+A decision is the outcome of one command in the log. The owner of a log partition commits each batch in one
+transaction, fenced by its term (an increasing ownership number). Constraints reject faulty batches. The head
+is the partition's position in the log. Most methods of the ledger take the partition as their first argument.
 
 `owner.decide` processes and commits commands, `prepare` omits the commit, and `create` creates and opens an
 event (two commands, two facts). `event_spec(n)` has one pool (a shared capacity) of `n` seats. `AdoptRules`

@@ -1,9 +1,9 @@
 """Conformance tests for `Notices`, the queue of outgoing mails and webhooks.
 
-A planner turns facts (numbered changes in the ledger) into notices. It stores them with `record(partition,
-old_position, new_position, planned)`, which raises `Fenced` if the old position is stale. Dispatchers lease
-due notices with `claim(now_ms, limit, lease_ms)`. A held notice waits for an operator to release or drop it.
-A `FanOut` is a job that notifies everyone registered for an event.
+A planner turns facts into notices. It stores them with
+`record(partition, old_position, new_position, planned)`, which raises `Fenced` if the old position is stale.
+Dispatchers lease due notices with `claim(now_ms, limit, lease_ms)`. A held notice waits for an operator to
+release or drop it. A `FanOut` is a job that notifies everyone registered for an event.
 """
 
 from __future__ import annotations

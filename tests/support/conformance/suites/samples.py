@@ -1,8 +1,8 @@
 """Tests the background invariant checker and the ledger samples that it reads, on SQLite and PostgreSQL.
 
 The ledger is the main database. The checker verifies, for example, that seat counters (pools) match the
-tickets, that decisions (command outcomes) and facts (the resulting changes) are numbered without gaps, and
-that facts have their notices (queued mails). Violations are planted with raw SQL.
+tickets, that decisions (command outcomes) and facts are numbered without gaps, and that facts have their
+notices (queued mails). Violations are planted with raw SQL.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 A `Case` lists the situation, the alert, the input series, the evaluation time and the expected alerts, if
 any. Series use promtool's notation with 15 s steps, so 240 steps are an hour.
 
-Requests are appended to a partitioned log as commands. A partition's owner decides them and publishes facts
-(state changes), which lead to notices (mails and webhooks).
+Requests are appended to a partitioned log as commands. A partition's owner decides them and publishes facts,
+which lead to notices (mails and webhooks).
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
 """Deliberate bugs (mutants) that lose or duplicate notifications. The simulator must detect each one.
 
-The planner turns facts (domain events) into notices (queued messages), and stores its position in the
-"inbox". The dispatcher claims notices under a lease and sends them. A mutant has a name, the invariant it
-breaks, source patches, and a pattern for the expected error (`complaint`). A patch is (module, old text, new
-text). `faults` are the failures to inject, in whose names the relay is the mail server. `seeds` limits the
-number of runs, and a `rare` bug needs more runs than the test suite can afford.
+The planner turns facts into notices (queued messages), and stores its position in the "inbox". The dispatcher
+claims notices under a lease and sends them. A mutant has a name, the invariant it breaks, source patches, and
+a pattern for the expected error (`complaint`). A patch is (module, old text, new text). `faults` are the
+failures to inject, in whose names the relay is the mail server. `seeds` limits the number of runs, and a
+`rare` bug needs more runs than the test suite can afford.
 """
 
 from tests.support.simulator.mutants.planting import Mutant, Patch

@@ -1,8 +1,8 @@
 """Deliberate bugs (mutants) in the processing service. The simulator must detect each one.
 
-The processor commits decisions to the ledger (the database), the relay publishes the resulting facts (domain
-events), and the ticker appends commands when deadlines pass. If a commit times out, its outcome is unknown:
-the processor must then take over its log partition again, which reloads the state from the ledger.
+The processor commits decisions to the ledger (the database), the relay publishes the resulting facts, and the
+ticker appends commands when deadlines pass. If a commit times out, its outcome is unknown: the processor must
+then take over its log partition again, which reloads the state from the ledger.
 
 `Patch(module, old, new)` replaces source text. The simulator tries up to `seeds` runs with the injected
 `faults`, and must report an error that matches `complaint`. A `rare` bug needs more runs than the test suite

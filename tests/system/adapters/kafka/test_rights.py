@@ -1,6 +1,4 @@
-"""Tests on a real broker that `KafkaFeed`, which publishes facts (domain events), needs no ACL for its
-consumer group.
-"""
+"""Tests on a real broker that `KafkaFeed`, which publishes facts, needs no ACL for its consumer group."""
 
 from __future__ import annotations
 

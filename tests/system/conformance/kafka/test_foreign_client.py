@@ -1,7 +1,7 @@
 """Tests that arbitrary records from other Kafka clients cannot block the processing service.
 
 The service reads commands from a topic, stores its decisions in the ledger (PostgreSQL), and publishes the
-resulting facts (domain events) to a second topic.
+resulting facts to a second topic.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Tests the Kafka adapters on a real broker: topic configuration, buffer limits, and replaced topics and
 clients.
 
-`KafkaLog` stores commands, `KafkaFeed` publishes facts (domain events), and `KafkaReplies` returns decisions
-to the waiting process. A slot is that process's partition of the reply topic.
+`KafkaLog` stores commands, `KafkaFeed` publishes facts, and `KafkaReplies` returns decisions to the waiting
+process. A slot is that process's partition of the reply topic.
 """
 
 from __future__ import annotations

@@ -505,7 +505,7 @@ async def test_the_list_of_changes_misses_nothing_in_a_failover(
 
 
 async def test_page_of_facts_reads_about_as_many_blocks_with_ten_times_the_data(server: PostgresServer):
-    """Facts are the ledger's change records. The query reads 50 facts of one of 20 organizers.
+    """The query reads 50 facts of one of 20 organizers.
 
     As in a service, the query is planned while the tables are empty. The factor 1.5 allows an index to become
     one level deeper.

@@ -1,9 +1,9 @@
 """Tests the recovery of a real cluster whose PostgreSQL, Kafka or etcd was lost or reset to an older state.
 
-Kafka holds the log of commands, in two partitions. PostgreSQL holds the ledger (decisions and the resulting
-change records, called facts) and the vault (keys for personal data). etcd grants partitions to processes with
-a term, an (epoch, revision) pair that must never decrease. If these stores disagree, the cluster must refuse
-to work and suggest a command that repairs it.
+Kafka holds the log of commands, in two partitions. PostgreSQL holds the ledger (decisions and facts) and the
+vault (keys for personal data). etcd grants partitions to processes with a term, an (epoch, revision) pair
+that must never decrease. If these stores disagree, the cluster must refuse to work and suggest a command that
+repairs it.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Protects the entry list of a draw (ticket lottery) whose winners are publicly verifiable.
 
 Before closing, removals from the list are recorded for publication; after closing, entries are locked. The
-decider passes each rule's result through `guard_entries`. The guard inspects the resulting facts (recorded
-changes) instead of the command, so a new rule cannot bypass it.
+decider passes each rule's result through `guard_entries`. The guard inspects the resulting facts instead of
+the command, so a new rule cannot bypass it.
 """
 
 from __future__ import annotations
