@@ -43,7 +43,7 @@ from veltrix.domain.commands import (
     SettleAccount,
 )
 from veltrix.domain.draws.model import Draw
-from veltrix.domain.events.event import SETTINGS, EventSpec, Question, QuestionKind, TicketType
+from veltrix.domain.events.event import SETTINGS, Discount, EventSpec, Question, QuestionKind, TicketType
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import BASE_RULES
 
@@ -82,6 +82,7 @@ class Since:
     TASK_WEBHOOKS: Final = 12
     SLOT_FILTER: Final = 13  # messages and bulk actions can select people by time slot
     TABLES: Final = 13  # seating plans can have tables
+    CODES_SKIP_GROUPS: Final = 14
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
@@ -114,6 +115,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     },
     TicketType: {"valid_days": 12, "withdrawn": 13, "admits": 13},
     JoinOccurrence: {"discounts": 13, "terms": 13, "test_payments": 13},
+    Discount: {"skips_groups": Since.CODES_SKIP_GROUPS},
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12},
     ProgrammeItem: {"slots": 12, "next_date": 13},

@@ -39,7 +39,7 @@ from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.events.programme import split_ticket_kind_key
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.lapses import Lapses
-from veltrix.domain.money.unpaid import unpaid_tickets
+from veltrix.domain.money.unpaid import unpaid_items
 from veltrix.domain.orders.holder_versions import floor_after_restore
 from veltrix.domain.orders.registration import (
     ACTIVE,
@@ -88,10 +88,22 @@ class _FreeSeats(dict[str, int]):
 
 @dataclass(slots=True)
 class Person:
-    """How many active registrations and tickets (`seats`) one person has at an event."""
+    """The numbers of one person's active orders with tickets, and of those tickets (`seats`)."""
 
     registrations: int = 0
     seats: int = 0
+    donation_orders: int = 0
+    """The registrations without tickets. Only earlier rules versions limit these and `donations`."""
+    donations: int = 0
+
+    def count(self, registration: Registration, sign: int = 1) -> None:
+        """Add an active registration, or subtract it if `sign` is -1."""
+        if registration.is_donation:
+            self.donation_orders += sign
+        else:
+            self.registrations += sign
+        self.seats += sign * len(registration.tickets())
+        self.donations += sign * len(registration.donations())
 
 
 @dataclass(slots=True)
@@ -133,6 +145,8 @@ class EventState:
 
     The ledger stores only the total, and recounts the tickets when it loads the event.
     """
+    unpaid_donations: Counter[str] = field(default_factory=Counter)
+    """The same for donations, which only earlier rules versions limit. The stored total includes them."""
     entries: Entries = field(default_factory=Entries)
     """The entries of the ticket lottery (draw). They are complete only while a draw is pending."""
     occupancy: Occupancy | None = field(default=None, compare=False)
@@ -252,14 +266,16 @@ class EventState:
         Return the change.
         """
         origin = registration.origin
-        if origin is UNSET or not (tickets := sign * unpaid_tickets(registration)):
+        if origin is UNSET or not (items := unpaid_items(registration)):
             return 0
         # A buyer who has confirmed their address by mail no longer counts against their network.
         for key in (origin.mailbox,) if origin.verified else (origin.network, origin.mailbox):
-            self.unpaid[key] += tickets
-            if not self.unpaid[key]:
-                del self.unpaid[key]
-        return tickets
+            for item in items:
+                counts = self.unpaid_donations if item.donation else self.unpaid
+                counts[key] += sign
+                if not counts[key]:
+                    del counts[key]
+        return sign * len(items)
 
     def replace_event(self, event: Event) -> None:
         """Replace the event and its specification."""
@@ -496,12 +512,10 @@ def _update_counters(event: EventState, registration: Registration, sign: int) -
     # Collect the tickets and add-ons that get their seats together. A waitlisted add-on queues by itself,
     # once its registration has seats.
     kinds: list[str] = []
-    ticket_count = 0
     for ticket in registration.seats:
         if not ticket.active:
             continue
         if ticket.addon is UNSET:
-            ticket_count += 1
             kinds.append(ticket.kind)
             if ticket.code is not UNSET:  # its add-ons are part of the same use
                 count_use(event.code_uses, ticket.code, sign)
@@ -510,9 +524,7 @@ def _update_counters(event: EventState, registration: Registration, sign: int) -
         elif status in SEATED:
             _update_addon_waitlist(event, registration, ticket, sign)
     if event.is_fully_loaded or registration.person in event.people:
-        person = event.person(registration.person)
-        person.registrations += sign
-        person.seats += sign * ticket_count
+        event.person(registration.person).count(registration, sign)
     code = registration.access_code
     if code is not None:
         event.code_uses[code] = event.code_uses.get(code, 0) + sign

@@ -48,11 +48,8 @@ def may_join(event: Event, registration: Registration) -> bool:
     Test orders and unpaid public orders for payment at the door do not, because anybody can place them for
     free.
     """
-    if (
-        registration.status is not RegistrationStatus.CONFIRMED
-        or registration.is_test_mode
-        or registration.is_donation
-    ):
+    numbers = {ticket.number for ticket in registration.tickets()}
+    if registration.status is not RegistrationStatus.CONFIRMED or registration.is_test_mode or not numbers:
         return False
     payment = registration.payment
     if (
@@ -61,7 +58,7 @@ def may_join(event: Event, registration: Registration) -> bool:
         or registration.source is not Source.PUBLIC
     ):
         return True
-    return not unpaid_minor(event, registration, {ticket.number for ticket in registration.tickets()})
+    return not unpaid_minor(event, registration, numbers)
 
 
 def may_attend_remotely(spec: EventSpec) -> bool:

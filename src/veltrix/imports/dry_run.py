@@ -132,8 +132,9 @@ class DryRun:
         if not self._event_state.event.spec.has_per_person_limit:
             return Person()
         row_filter = Filter(self._event_state.event.id, frozenset(ACTIVE), person)
-        registrations = await self._queries.registrations(row_filter, after=-1, limit=limits.PAGE_MAX_ROWS)
-        return Person(
-            len(registrations),
-            sum(len(registration.tickets_and_donations()) for registration in registrations),
-        )
+        totals = Person()
+        for registration in await self._queries.registrations(
+            row_filter, after=-1, limit=limits.PAGE_MAX_ROWS
+        ):
+            totals.count(registration)
+        return totals

@@ -309,7 +309,11 @@ class NoticeDataLoader:
         registrations.
         """
         first_mails = [
-            data for data in loaded if is_first_mail(data.fact) and data.payload is data.registration.box
+            data
+            for data in loaded
+            if is_first_mail(data.fact)
+            and data.payload is data.registration.box
+            and data.registration.tickets()
         ]
         earlier_ids = (
             await self.queries.earlier([data.registration for data in first_mails]) if first_mails else {}

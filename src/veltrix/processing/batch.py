@@ -130,7 +130,10 @@ def needs_of(
                 needs.commands.add(entry.decoded.id)
         elif isinstance(entry.decoded, Envelope):
             collect_needs(entry.decoded, needs)
-    first_event_id = entries[0].decoded.event if entries and isinstance(entries[0].decoded, Envelope) else ""
+    first = entries[0].decoded if entries else None
+    edited_event_id = (
+        first.event if isinstance(first, Envelope) and isinstance(first.body, STARTS_BATCH) else ""
+    )
     events_without_person_limit: set[str] = set()
     for event_id in needs.events & state.events.keys():
         event = state.events[event_id]
@@ -139,7 +142,7 @@ def needs_of(
             loaded_registrations = event.registrations
             needs.registrations = {key for key in needs.registrations if key not in loaded_registrations}
             # Only the first command of a batch can change an event's settings (see `STARTS_BATCH`).
-            if event_id != first_event_id and not event.event.spec.has_per_person_limit:
+            if event_id != edited_event_id and not event.event.spec.has_per_person_limit:
                 events_without_person_limit.add(event_id)
     needs.events = {key for key in needs.events if key not in state.events}
     # Each key is an (event id, person hash) pair.

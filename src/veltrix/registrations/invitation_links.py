@@ -42,7 +42,7 @@ class InvitationLinks:
         """Return the companion allowance of a registration's invitation, or None if the invitation is gone
         or the invitee no longer holds the registration.
         """
-        if not (number := registration.invitation):
+        if not (number := registration.invitation or registration.donor_invitation):
             return None
         block = await self._store.block_of(event.organizer, event.id, number)
         invitation = None if block is None else block.get(number)

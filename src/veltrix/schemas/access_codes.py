@@ -31,11 +31,12 @@ Amount = Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR)]
 
 
 class DiscountIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """A discount: set exactly one of the three fields. `price_minor` is the new price."""
+    """A discount: set exactly one of `percent`, `amount_minor` and `price_minor`, the new price."""
 
     percent: Annotated[float, Meta(ge=0, le=100)] | None = None
     amount_minor: Amount | None = None
     price_minor: Amount | None = None
+    skips_groups: bool = False
 
 
 class AccessCodeIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -71,11 +72,12 @@ class CodeBatchIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True
 
 
 class DiscountOut(msgspec.Struct):
-    """A discount: exactly one of the three fields is set."""
+    """A discount: exactly one of `percent`, `amount_minor` and `price_minor` is set."""
 
     percent: float | None
     amount_minor: int | None
     price_minor: int | None
+    skips_groups: bool | UnsetType = UNSET
 
 
 class AccessCodeOut(msgspec.Struct):
@@ -220,7 +222,7 @@ def _parse_code_terms(
 def _parse_discount(pointer: str, body: DiscountIn, faults: list[FieldFault]) -> Discount | None:
     # Percentages are stored in basis points.
     discounts = [
-        Discount(kind, value)
+        Discount(kind, value, body.skips_groups)
         for kind, value in (
             (DiscountKind.PERCENT, None if body.percent is None else round(body.percent * 100)),
             (DiscountKind.AMOUNT, body.amount_minor),
@@ -242,4 +244,5 @@ def _discount_out(discount: Discount | None) -> DiscountOut | None:
         value / 100 if discount.kind is DiscountKind.PERCENT else None,
         value if discount.kind is DiscountKind.AMOUNT else None,
         value if discount.kind is DiscountKind.PRICE else None,
+        discount.skips_groups or UNSET,
     )

@@ -356,6 +356,10 @@ class CategoryOut(msgspec.Struct, omit_defaults=True):
     admits: int = 1
 
     @property
+    def is_donation(self) -> bool:
+        return not self.admits
+
+    @property
     def is_for_people(self) -> bool:
         """Whether it is neither an add-on nor a donation."""
         return self.addon_to is None and self.admits > 0

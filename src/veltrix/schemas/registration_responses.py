@@ -110,6 +110,10 @@ class SeatOut(msgspec.Struct):
     part_of: int | UnsetType = UNSET
     donation: bool | UnsetType = UNSET
 
+    @property
+    def admits(self) -> bool:
+        return not (self.addon_to or self.donation)
+
 
 class ContactOut(msgspec.Struct):
     """The contact of a registration."""
@@ -632,7 +636,7 @@ def is_missing_details(registration: Registration, index: int, person: Person, s
     """
     ticket = registration.seats[index]
     tickets = registration.tickets()
-    if ticket.box is not None or not ticket.active or not ticket.admits or ticket is registration.seats[0]:
+    if ticket.box is not None or ticket not in tickets or registration.place_of(ticket.number) == 1:
         return False
     has_name = index < len(person.attendees) and person.attendees[index] is not None
     if (spec.attendee_names or registration.invitation) and not has_name and len(tickets) > 1:

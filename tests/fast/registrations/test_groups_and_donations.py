@@ -16,6 +16,7 @@ from tests.support.console.forms import form_of
 from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.platform import EVENT, order_body, running_platform
+from tests.support.site.order_page import main_text
 from tests.support.site.ticket_form import (
     displayed_total,
     fetch_details_step,
@@ -24,6 +25,7 @@ from tests.support.site.ticket_form import (
     words,
 )
 from tests.support.slots import EVENING, programme_item
+from veltrix.console.tickets.form_fields import FIXED_PRICE, FREE, PERCENT
 from veltrix.domain.rules.billing import charged_to
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -54,6 +56,11 @@ async def order(platform, event, *categories, name="Ada"):
     )
     assert response.is_success, response.text
     return f"/v1/registrations/{response.json()['link']}", response.json()["registration"]["seats"]
+
+
+async def save_dialog(member, event, page, fields):
+    path = f"/console/events/{event}/{page}"
+    await member.send(form_of(await member.open(path)) | fields, path.partition("?")[0])
 
 
 async def test_groups_fill_the_room_and_donations_do_not():
@@ -141,8 +148,7 @@ async def test_tables_and_donations_created_in_the_console_can_be_bought():
             ("tickets?add=t", {"t1.title": "Table", "t1.price": "100", "t1.admits": "4", "t1.seats": "1"}),
             ("tickets?add=t", {"t2.title": "Gift", "t2.price": "10", "t2.admits": "0"}),
         ):
-            path = f"/console/events/{event}/{page}"
-            await member.send(form_of(await member.open(path)) | fields, path.partition("?")[0])
+            await save_dialog(member, event, page, fields)
         await order(platform, event, "std", name="Bob")
         page = await fetch_details_step(platform, event, "n.table=1&n.gift=1")
         assert displayed_total(page) == "€110.00"
@@ -255,3 +261,92 @@ async def test_the_event_page_promises_no_more_tickets_than_the_entry_times_have
         page = words(await fetch_html(platform, f"/e/{event}"))
         assert "2 left" in page
         assert "8 left" not in page
+
+
+@pytest.mark.parametrize("limit", [1, 2])
+async def test_the_checkout_takes_a_donation_beyond_the_order_limit(limit):
+    async with running_platform() as platform:
+        event = await platform.open_event(
+            **GALA | {"categories": [GIFT, SINGLE]}, seats_per_registration=limit
+        )
+        assert 'name="n.gift"' in await fetch_html(platform, f"/e/{event}")
+        page = await fetch_details_step(platform, event, f"n.std={limit}&n.gift=1")
+        await platform.public.post(f"/e/{event}", data=form_of(page) | order_body()["contact"])
+        (row,) = await registrations(platform, event)
+        assert [seat["category"] for seat in row["seats"]] == ["std"] * limit + ["gift"]
+        too_many = await platform.public.get(f"/e/{event}?step=details&n.std={limit + 1}&n.gift=1")
+        assert f"at most {limit} ticket" in too_many.text
+
+
+@pytest.mark.parametrize("is_paid_at_door", [False, True])
+@pytest.mark.parametrize("who_cancels", ["donor", "organizer"])
+def test_a_donors_mails_and_pages_do_not_speak_of_tickets(is_paid_at_door, who_cancels):
+    transfer = {"account_holder": "Gala", "iban": "DE89370400440532013000", "days": 7}
+    payment = {"at_door": True} if is_paid_at_door else {"transfer": transfer}
+
+    async def play(transport):
+        client = Client(transport)
+        event = EVENT | GALA | {"payment": payment, "needs_approval": True}
+        path = "/v1/events/" + (await client.request("POST", "/v1/events", event)).json["id"]
+        await client.request("POST", f"{path}/open")
+        ordered = await client.request(
+            "POST", f"{path}/registrations", order_body("Ada", 1, "gift"), public=True
+        )
+        link = ordered.json["link"]
+        pages = [await client.request("GET", f"/r/{link}{dialog}", public=True) for dialog in ("", "/cancel")]
+        await client.mails_to("ada@example.org")
+        await client.request(
+            "POST", f"/v1/registrations/{link}/cancel" if who_cancels == "donor" else f"{path}/cancel", {}
+        )
+        return [main_text(page.content.decode()) for page in pages], await client.mails_to("ada@example.org")
+
+    pages, mails = run_in_process(0, play)
+    assert len(mails) == 2
+    for text in (*pages, *(mail.text for mail in mails)):
+        assert not re.search("ticket|reserv|applied", text, re.IGNORECASE), text
+
+
+async def test_the_vat_rate_of_the_event_leaves_donations_out():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**GALA)
+        await save_dialog(await sign_in(), event, "vat", {"percent": "19"})
+        ticket_types = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
+        assert [ticket_type["tax_percent"] for ticket_type in ticket_types] == [19, 19, 0]
+
+
+async def euros_with_code(platform, event):
+    """Order a table and a single ticket with the code SPEAKER, and return their prices."""
+    body = {"seats": [{"category": "table"}, {"category": "std"}], "access_code": "SPEAKER"}
+    table, *_, single = (await platform.register(event, order_body() | body)).json()["registration"]["seats"]
+    return [ticket["price"]["amount_minor"] // 100 for ticket in (table, single)]
+
+
+@pytest.mark.parametrize(
+    ("rules", "fields", "euros"),
+    [
+        (14, {"c0.kind": FREE}, [100, 0]),
+        (14, {"c0.kind": FIXED_PRICE, "c0.value": "5"}, [100, 5]),
+        (14, {"c0.kind": PERCENT, "c0.value": "100"}, [100, 0]),
+        (14, {"c0.kind": PERCENT, "c0.value": "10"}, [90, 30]),
+        (14, {"c0.kind": FREE, "c0.for.table": "1"}, [0, 30]),
+        (13, {"c0.kind": FREE}, [0, 30]),
+    ],
+)
+async def test_the_price_of_a_new_console_code_reaches_only_a_group_that_it_names(rules, fields, euros):
+    """A table that the code skips does not take its only use either."""
+    async with running_console(rules_version=rules) as (platform, _, sign_in):
+        event = await platform.open_event(**GALA)
+        await save_dialog(
+            await sign_in(), event, "tickets?add=c", {"c0.code": "SPEAKER", "c0.uses": "1"} | fields
+        )
+        assert await euros_with_code(platform, event) == euros
+
+
+@pytest.mark.parametrize(("option", "euros"), [({}, [7, 7]), ({"skips_groups": True}, [100, 7])])
+async def test_a_code_keeps_its_reach_when_its_price_is_edited(option, euros):
+    codes = [{"code": "SPEAKER", "discount": {"price_minor": 500} | option}]
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**GALA, access_codes=codes)
+        (code,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["access_codes"]
+        await save_dialog(await sign_in(), event, f"tickets?edit=c-{code['id']}", {"c0.value": "7"})
+        assert await euros_with_code(platform, event) == euros

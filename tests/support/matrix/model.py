@@ -80,7 +80,7 @@ class Model:
         usable = [self._usable_part(item) for item in items]
         if not any(usable) or (usable != items and Rule.DROPS_LAPSED_PARTS not in self._differences):
             return None
-        if self._cell.way is Way.WAITLIST and all(item["category"] == DONATION for item in usable if item):
+        if all(item["category"] == DONATION for item in usable if item):
             return None
         tickets = [self._ticket(item) for item in usable if item]
         # Tickets that the buyer did not give up still count for a quantity discount.
@@ -129,6 +129,7 @@ class Model:
         if has_ended or is_full or (price_has_risen and Rule.NO_MORE_EXPENSIVE_DATE in self._differences):
             return True
         needs_code = any("discount" not in code for code in sale.event.get("access_codes", ()))
+        tickets = sum(item["category"] != DONATION for item in items)
         violated = {
             Policy.SALE_PERIOD: "windows" in sale.event,
             # `plan` holds settings that exist from the start, and `change` those that are made later.
@@ -137,8 +138,8 @@ class Model:
             Policy.HIDDEN_TYPE: "hidden" in sale.ticket_type
             and not (needs_code and self._uses_code(items[-1])),
             Policy.REQUIRED_CODE: needs_code and "access_code" not in self._order,
-            Policy.ORDER_LIMIT: len(items) > sale.event.get("seats_per_registration", len(items)),
-            Policy.PERSONAL_LIMIT: len(items) > sale.event.get("seats_per_person", len(items)),
+            Policy.ORDER_LIMIT: tickets > sale.event.get("seats_per_registration", tickets),
+            Policy.PERSONAL_LIMIT: tickets > sale.event.get("seats_per_person", tickets),
             Policy.INVITATION: "invited_only" in sale.event
             and self._cell.way not in (Way.INVITATION, Way.COMPANION),
             Policy.REQUIRED_ANSWER: any(self._missing_answers(item) - {FILE_QUESTION} for item in items),
@@ -212,8 +213,7 @@ class Model:
 
     def _uses_code(self, item: Json) -> bool:
         is_added = item["category"] == TESTED_TYPE and Rule.NO_CODE_FOR_NEW_TICKET in self._differences
-        is_discount = any("discount" in code for code in self._sale.event.get("access_codes", ()))
-        is_exempt = is_added or (is_discount and item["category"] == DONATION)
+        is_exempt = is_added or item["category"] == DONATION
         return "access_code" in self._order and not is_exempt
 
     def _charged_fraction(self, item: Json) -> Fraction:

@@ -16,6 +16,7 @@ from functools import partial
 from tests.support.matrix.axes import Way
 from tests.support.matrix.checks import tickets_of
 from tests.support.matrix.sales import (
+    DONATION,
     ORDINARY_TYPE,
     PARTY_SIZE,
     TESTED_TYPE,
@@ -175,7 +176,10 @@ async def several_dates(shop: Shop) -> Script:
     ]
     body = {"contact": shop.contact, "dates": dates} | without(shop.sale.order, "access_code")
     booking = await shop.post("/v1/bookings", body, public=True)
-    expect("the total on the page", shown, booking["amount_minor"])
+    # The page orders a donation once, whereas this request names one for each of the two dates.
+    donation = shop.sale.categories.get(DONATION)
+    repeated_minor = donation["price"]["amount_minor"] if donation else 0
+    expect("the total on the page", shown, booking["amount_minor"] - repeated_minor)
 
 
 async def visit_with_pass(shop: Shop) -> Script:

@@ -315,6 +315,5 @@ class MemoryLedger(MemoryQueries):
         for registration_id in self._tables.registrations_by_person.get(key, ()):
             registration = self._tables.registrations[registration_id]
             if registration.status in ACTIVE:
-                person.registrations += 1
-                person.seats += len(registration.tickets_and_donations())
+                person.count(registration)
         return person

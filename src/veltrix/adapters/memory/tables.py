@@ -232,18 +232,17 @@ class Tables:
         one_per_email_by_event: dict[str, bool] = {}
         exclusive_in_batch: dict[tuple[str, str], str] = {}
         for registration in staged.registrations.values():
+            event = registration.event
+            if event not in one_per_email_by_event:
+                one_per_email_by_event[event] = self._one_per_email(event, staged, changes)
+            exclusive = one_per_email_by_event[event]
             before = self.registrations.get(registration.id)
             if (
                 before
                 and before.person == registration.person
                 and before.status is not RegistrationStatus.UNVERIFIED
             ):
-                exclusive = registration.id in self.exclusive
-            else:
-                event = registration.event
-                if event not in one_per_email_by_event:
-                    one_per_email_by_event[event] = self._one_per_email(event, staged, changes)
-                exclusive = one_per_email_by_event[event]
+                exclusive = exclusive and registration.id in self.exclusive
             staged.exclusive[registration.id] = exclusive
             if not exclusive or registration.status not in _ADMITTED:
                 continue
@@ -286,7 +285,7 @@ class Tables:
             after = numbered.fact.event_after
             if after is not None and after.id == event:
                 specs.append(after.spec)
-        return all(spec.one_per_email for spec in specs)
+        return all(spec.has_unique_contacts for spec in specs)
 
     def _unindex(self, registration_id: str) -> None:
         before = self.registrations.get(registration_id)

@@ -119,7 +119,7 @@ def _one_per_email_by_event(changes: Changes) -> dict[str, bool]:
         numbered.fact.event_after for numbered in changes.facts if numbered.fact.event_after is not None
     ]
     for event in event_versions:
-        if event.id in one_per_email and not event.spec.one_per_email:
+        if event.id in one_per_email and not event.spec.has_unique_contacts:
             one_per_email[event.id] = False
     return one_per_email
 

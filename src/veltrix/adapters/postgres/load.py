@@ -64,7 +64,7 @@ SELECT {DECISION_COLUMNS} FROM ledger.decisions d WHERE d.command = ANY ($1::tex
 # A person gets a registration only by a `register` or `transfer` command, so the decisions' index on `person`
 # finds all of the person's registrations.
 _PEOPLE: Final = f"""
-SELECT DISTINCT r.id, r.event, r.person, r.active_seats
+SELECT DISTINCT r.id, r.event, r.person, r.snapshot
 FROM ledger.decisions d
 JOIN ledger.registrations r ON r.id = d.subject AND r.person = d.person
 WHERE d.person = ANY ($1::text[]) AND d.outcome = 'accepted' AND d.kind IN ('register', 'transfer')
@@ -72,7 +72,7 @@ WHERE d.person = ANY ($1::text[]) AND d.outcome = 'accepted' AND d.kind IN ('reg
 """
 # Also returns the ids of already decided commands. Usually there are none, which saves the query `_DECIDED`.
 _PEOPLE_AND_DECIDED: Final = f"""({_PEOPLE}) UNION ALL
-SELECT d.command, NULL, NULL, 0 FROM ledger.decisions d
+SELECT d.command, NULL, NULL, NULL FROM ledger.decisions d
 WHERE d.command = ANY ($2::text[]) AND {IS_FIRST_DECISION}
 """
 _TICKETS: Final = """
@@ -178,13 +178,12 @@ async def _load_people(fetch: _Fetch, needs: RequiredKeys, loaded: LoadedState) 
     counts = {key: Person() for key in needs.people}
     people = list({person for _, person in counts})
     decided_command_ids = []
-    for row_id, event, person, tickets in await fetch(_PEOPLE_AND_DECIDED, people, list(needs.commands)):
+    for row_id, event, person, snapshot in await fetch(_PEOPLE_AND_DECIDED, people, list(needs.commands)):
         if event is None:
             decided_command_ids.append(row_id)
             continue
-        count = counts.get((event, person))
-        if count is not None:
-            count.registrations += 1
-            count.seats += tickets
+        totals = counts.get((event, person))
+        if totals is not None:
+            totals.count(decode_registration(snapshot))
     loaded.people.update(counts)
     return decided_command_ids

@@ -103,7 +103,7 @@ WHERE NOT EXISTS (SELECT 1 FROM pools WHERE event = value ->> 0 AND pool = value
 """
 # `exclusive = 1` puts a registration into the unique index for "one registration per e-mail address". Changed
 # rows leave that index first, because a registration may be transferred within a batch and only the final
-# state counts. The temporary value 3 keeps the low bit, so that `exclusive & 1` in `_ROWS` restores the 1.
+# state counts. The temporary value 3 keeps the low bit, so that the `&` in `_ROWS` can restore the 1.
 _UNINDEX_CHANGED: Final = """
 UPDATE registrations SET exclusive = 3
 WHERE exclusive = 1 AND id IN (SELECT value FROM json_each(NEW.head, '$.updated'));
@@ -153,8 +153,8 @@ ON CONFLICT (id) DO UPDATE SET
     hold_ends_ms = CASE WHEN excluded.hold_ends_ms IS NOT NULL AND hold_ends_ms IS NOT NULL
             AND hold_number = excluded.hold_number AND hold_deadline_ms = excluded.hold_deadline_ms
         THEN hold_ends_ms ELSE excluded.hold_ends_ms END,
-    exclusive = CASE WHEN person = excluded.person AND status <> 'unverified' THEN exclusive & 1
-        ELSE excluded.exclusive END,
+    exclusive = CASE WHEN person = excluded.person AND status <> 'unverified'
+        THEN exclusive & excluded.exclusive ELSE excluded.exclusive END,
     snapshot = excluded.snapshot, arrival = excluded.arrival
 WHERE event = excluded.event
     AND (arrival = excluded.arrival OR status IN ('applied', 'declined', 'unverified', 'entered'));
@@ -426,16 +426,16 @@ def _one_per_email_event_ids(
     for event_id, flags in flags_by_event.items():
         stored_event = stored_events.get(event_id)
         if stored_event is not None:
-            flags.append(stored_event.spec.one_per_email)
+            flags.append(stored_event.spec.has_unique_contacts)
             continue
         row = connection.execute("SELECT spec FROM events WHERE id = ?", (event_id,)).fetchone()
         if row is not None:
-            flags.append(decode_spec(row[0]).one_per_email)
+            flags.append(decode_spec(row[0]).has_unique_contacts)
     event_versions = [row.event for row in changes.events]
     event_versions += [
         numbered.fact.event_after for numbered in changes.facts if numbered.fact.event_after is not None
     ]
     for event in event_versions:
         if event.id in flags_by_event:
-            flags_by_event[event.id].append(event.spec.one_per_email)
+            flags_by_event[event.id].append(event.spec.has_unique_contacts)
     return {event_id for event_id, flags in flags_by_event.items() if flags and all(flags)}

@@ -42,10 +42,10 @@ WHERE id IN ({by_commands_query("SELECT value AS lookup_key FROM json_each(?1)",
 """
 # CROSS JOIN fixes the join order: look up each wanted key, instead of searching the list for every row.
 _ACTIVE_REGISTRATIONS_OF_PEOPLE: Final = f"""
-SELECT DISTINCT r.id, r.event, r.person, r.active_seats
+SELECT DISTINCT r.id, r.event, r.person, r.snapshot
 FROM ({by_people_query("SELECT value AS lookup_key FROM json_each(?1)", "?2", "?3", holder=True)}) found
 CROSS JOIN decisions d ON d.id = found.id
-CROSS JOIN (SELECT id, event, person, active_seats FROM registrations WHERE {ACTIVE}) r
+CROSS JOIN (SELECT id, event, person, snapshot FROM registrations WHERE {ACTIVE}) r
     ON r.id = d.subject AND r.person = d.person
 """
 _REGISTRATIONS: Final = """
@@ -197,11 +197,10 @@ def _load_people(
         return
     unindexed_ids = key_filters.unindexed.ids_for_people(connection, holders, holder=True)
     values = (_json(holders), key_filters.blocks.as_json(connection), unindexed_ids)
-    for _, event, person, tickets in connection.execute(_ACTIVE_REGISTRATIONS_OF_PEOPLE, values):
+    for _, event, person, snapshot in connection.execute(_ACTIVE_REGISTRATIONS_OF_PEOPLE, values):
         totals = counts.get((event, person))
         if totals is not None:
-            totals.registrations += 1
-            totals.seats += tickets
+            totals.count(registration_of(snapshot))
 
 
 def _json(values: Iterable[str]) -> str:

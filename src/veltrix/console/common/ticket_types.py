@@ -109,19 +109,19 @@ def vat_rate(event: EventOut) -> float:
     If there are none, the paid extras count, and then all types.
     """
     types = ticket_types(event)
-    paid = [ticket_type for ticket_type in types if ticket_type.may_cost]
+    paid = [ticket_type for ticket_type in types if ticket_type.may_cost and not ticket_type.last.is_donation]
     candidates = [ticket_type for ticket_type in paid if ticket_type.last.is_for_people] or paid or types
     counts = Counter(ticket_type.last.tax_percent for ticket_type in candidates)
     return max(counts, key=lambda rate: (counts[rate], rate))
 
 
 def types_with_other_vat(event: EventOut) -> list[SteppedTicketType]:
-    """Return the paid ticket types and extras whose VAT rate differs from the event's rate."""
+    """Return the paid types that do not follow the event's VAT rate: donations, and those with another."""
     rate = vat_rate(event)
     return [
         ticket_type
         for ticket_type in ticket_types(event)
-        if ticket_type.may_cost and ticket_type.last.tax_percent != rate
+        if ticket_type.may_cost and (ticket_type.last.tax_percent != rate or ticket_type.last.is_donation)
     ]
 
 

@@ -63,9 +63,9 @@ class AddPersonPages:
             parse_section_answers(section, fields, [type_key, *addons, *slot_addons])
             for section in blank_sections(event)
         )
-        # A ticket type that admits nobody is a donation, which has no attendee to answer questions.
+        # A donation has no attendee to answer questions.
         is_donation = any(
-            ticket_type.key == type_key and not ticket_type.admits for ticket_type in event.categories
+            ticket_type.key == type_key and ticket_type.is_donation for ticket_type in event.categories
         )
         ticket_body: dict[str, object] = {
             "category": type_key,

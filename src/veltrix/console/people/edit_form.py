@@ -64,7 +64,7 @@ def editable_sections(event: EventOut, view: RegistrationView) -> list[FormSecti
     ]
     for ticket in view.registration.seats:
         attendee = ticket.attendee or AttendeeOut("", None)
-        if ticket.status != "cancelled" and not (ticket.addon_to or ticket.donation) and not attendee.email:
+        if ticket.status != "cancelled" and ticket.admits and not attendee.email:
             # The request lists only the editable tickets, and the first section is not a ticket.
             pointer = f"/seats/{len(sections) - 1}"
             prefix = f"{ticket.number}."

@@ -99,7 +99,7 @@ class PersonRows:
                 email=holder.email,
                 buyer="" if holder.is_buyer else buyer.name,
                 tickets=self._describe_tickets(holder_tickets),
-                ticket_count=sum(not (ticket.addon_to or ticket.donation) for ticket in holder_tickets),
+                ticket_count=sum(ticket.admits for ticket in holder_tickets),
                 badges=self._badges(
                     order, holder_tickets, with_amounts=holder.is_buyer or len(holder_tickets) == len(tickets)
                 ),

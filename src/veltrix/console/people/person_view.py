@@ -173,9 +173,9 @@ def _ticket_menu(visitor: Visitor, order: Order, ticket: SeatOut) -> Iterator[Ac
         yield Action(words["move"], order.dialog("move", seat=ticket.number), icon="edit")
     if ticket.spot:  # a reserved seat
         yield Action(visitor.text["seating"]["change_seats"], order.dialog("spots"), icon="ticket")
-    if not (ticket.addon_to or ticket.donation) and addon_type_count:
+    if ticket.admits and addon_type_count:
         yield Action(words["add_addon"], order.dialog("addons", seat=ticket.number), icon="plus")
-    if not (ticket.addon_to or ticket.donation) and order.registration.status != "entered":
+    if ticket.admits and order.registration.status != "entered":
         yield Action(words["transfer"], order.dialog("transfer", seat=ticket.number), icon="arrow")
     if not ticket.part_of:
         yield Action(

@@ -20,13 +20,19 @@ def code_request_body(code: Code) -> dict[str, Any]:
     return {name: value for name, value in msgspec.to_builtins(code).items() if name not in ("used", "code")}
 
 
-def parse_code_row(row: Row, existing: dict[str, Any], currency: str, zone: str) -> dict[str, Any]:
+def parse_code_row(
+    row: Row, existing: dict[str, Any], currency: str, zone: str, *, may_skip_groups: bool
+) -> dict[str, Any]:
     """Apply a row's changes to a code, except for the ticket types to which it applies."""
     code = dict(existing)
     if row.changed("label"):
         code["label"] = row.text("label")
     if row.changed("kind", "value"):
-        code["discount"] = _discount(row, currency)
+        code["discount"] = discount = _discount(row, currency)
+        if discount and _is_price(discount):
+            # A price is meant for one person. A price that the code already had keeps its reach.
+            before = existing["discount"] or {}
+            discount["skips_groups"] = before.get("skips_groups", may_skip_groups and not _is_price(before))
     if row.changed("until"):
         code["closes_at"] = row.instant("until", zone)
     # A single code has a limit of `uses`, and a batch has a `count` of single-use codes.
@@ -35,6 +41,11 @@ def parse_code_row(row: Row, existing: dict[str, Any], currency: str, zone: str)
     if "count" in existing and row.changed("count"):
         code["count"] = row.integer("count") if row.text("count") else ParseFailure("missing")
     return code
+
+
+def _is_price(discount: dict[str, Any]) -> bool:
+    """Whether the discount gives a fixed price, or makes tickets free."""
+    return discount.get("price_minor") is not None or discount.get("percent") == 100
 
 
 def _discount(row: Row, currency: str) -> dict[str, Any] | None:

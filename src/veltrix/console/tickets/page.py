@@ -41,6 +41,7 @@ from veltrix.console.tickets.row_actions import (
 )
 from veltrix.console.tickets.view import TicketsView, link_with_code
 from veltrix.domain import limits
+from veltrix.domain.rules_versions import Since
 from veltrix.events.code_batches import SingleUseCodes
 from veltrix.ports.access import Scope
 from veltrix.registrations.summaries import EventSummary
@@ -103,7 +104,8 @@ class TicketPages:
                 if "action" in submitted:
                     deleted_keys = TicketsView(visitor, event, sales).deleted_keys
                     fields = with_action(fields, submitted["action"], submitted.get("row", ""), deleted_keys)
-                patch = patch_of(fields, event, visitor.fmt.now_ms, sales)
+                may_skip_groups = await self.console.has_rules(event.id, Since.CODES_SKIP_GROUPS)
+                patch = patch_of(fields, event, visitor.fmt.now_ms, sales, may_skip_groups=may_skip_groups)
                 if review := await review_translations(visitor, event, submitted, patch.body):
                     return review
                 if not has_confirmed(submitted) and (

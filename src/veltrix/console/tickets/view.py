@@ -370,6 +370,9 @@ class TicketsView:
             }
             unlocked = targets if code.locks else self._names_of(locked & {*code.categories})
             return str(words["unlocks"].format(what=unlocked) if unlocked else words["kind_none"])
+        has_groups = any(ticket_type.admits > 1 for ticket_type in self._event.categories)
+        if discount.skips_groups and has_groups and not code.categories:
+            targets = words["everything_but_groups"]
         if discount.percent is not None:
             return str(words["discount"].format(what=targets, value=self._percent(discount.percent)))
         if discount.amount_minor is not None:

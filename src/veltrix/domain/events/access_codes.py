@@ -24,6 +24,8 @@ class Discount:
 
     kind: DiscountKind
     value: int
+    skips_groups: bool = field(default=False, metadata=ADDED_LATER)
+    """Whether a group ticket gets the discount only if the code names its type."""
 
     def applied(self, price_minor: int) -> int:
         """The price after the discount, which never raises it. Halves round in the buyer's favour."""

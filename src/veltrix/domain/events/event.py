@@ -348,6 +348,11 @@ class EventSpec:
     """When the event was postponed without a new date. Its times remain as the base of the next move."""
 
     @property
+    def has_unique_contacts(self) -> bool:
+        """Whether no address can have two active orders. A donor may also have an order with tickets."""
+        return self.one_per_email and not any(ticket_type.is_donation for ticket_type in self.categories)
+
+    @property
     def has_per_person_limit(self) -> bool:
         """Whether a person's existing registrations limit what they can get."""
         return (
@@ -404,7 +409,7 @@ class EventSpec:
         for ticket_type in self.categories:
             if ticket_type.needs_approval and ticket_type.key in tickets:
                 return True
-        return self.needs_approval
+        return self.needs_approval and not self.are_donations(tickets)
 
     def without_code_texts(self) -> EventSpec:
         return replace(self, access_codes=tuple(replace(code, encrypted=None) for code in self.access_codes))
@@ -424,6 +429,10 @@ class EventSpec:
         """Whether the ticket type with this key admits nobody."""
         ticket_type = self.ticket_type(key)
         return ticket_type is not None and ticket_type.is_donation
+
+    def are_donations(self, keys: Iterable[str]) -> bool:
+        """Whether a request for these ticket types has nothing but donations."""
+        return set(map(self.is_donation, keys)) == {True}
 
     def without_donations(self, keys: Iterable[str]) -> list[str]:
         """Return one ticket type key per person, given one per seat of a request."""

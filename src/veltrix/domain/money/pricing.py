@@ -31,6 +31,8 @@ class AppliedCode(NamedTuple):
 
     code: AccessCode
     left: int | None
+    counts_donations: bool = False
+    """Whether unlocking a donation takes a use, as in earlier rules versions."""
 
 
 class TicketChoice(NamedTuple):
@@ -243,7 +245,8 @@ def _covered_tickets(
     covered = [
         index
         for index, type_keys in uses.items()
-        if any(is_code_used_for(spec, applied.code, key) for key in type_keys)
+        if (ticket_type := spec.ticket_type(tickets[index].category))
+        and is_code_used_for(applied, ticket_type, type_keys)
     ]
     if applied.left is None or applied.left >= len(covered):
         return covered
@@ -251,22 +254,28 @@ def _covered_tickets(
     return sorted(covered, key=lambda index: locked.isdisjoint(uses[index]))[: max(0, applied.left)]
 
 
-def is_code_used_for(spec: EventSpec, code: AccessCode, key: str) -> bool:
-    """Whether a ticket of this type counts as a use of the code. A general discount code skips donations."""
-    return code.unlocks((key,)) if spec.is_donation(key) else code.applies_to((key,))
+def is_code_used_for(applied: AppliedCode, ticket_type: TicketType, addons: Iterable[str] = ()) -> bool:
+    """Whether a ticket of this type, with these add-ons, counts as a use of the code."""
+    code = applied.code
+    if _is_skipped(code, ticket_type):
+        return code.locks and (applied.counts_donations or not ticket_type.is_donation)
+    return any(code.applies_to((key,)) for key in (ticket_type.key, *addons))
+
+
+def _is_skipped(code: AccessCode, ticket_type: TicketType) -> bool:
+    """Whether the code names no types, and would have to name this donation or group to lower its price."""
+    skips_group = ticket_type.admits > 1 and code.discount is not None and code.discount.skips_groups
+    return not code.categories and (ticket_type.is_donation or skips_group)
 
 
 def price_with(code: AccessCode | None, ticket_type: TicketType, chosen_minor: int | None = None) -> int:
-    """Return the list price or chosen price of one ticket, discounted if the code applies to its type.
-
-    A donation is discounted only by a code that names it.
-    """
+    """Return the list price or chosen price of one ticket, discounted if the code applies to its type."""
     full_minor = (
         ticket_type.price_minor if chosen_minor is None or ticket_type.minimum_minor is None else chosen_minor
     )
     if code is None or code.discount is None or not code.applies_to((ticket_type.key,)):
         return full_minor
-    return code.discount.applied(full_minor) if ticket_type.admits or code.categories else full_minor
+    return full_minor if _is_skipped(code, ticket_type) else code.discount.applied(full_minor)
 
 
 def sells_at(ticket_type: TicketType, price_minor: int) -> bool:

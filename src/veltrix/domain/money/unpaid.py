@@ -7,6 +7,8 @@ enters a code that is mailed to them.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from msgspec import UNSET
 
 from veltrix.domain import limits
@@ -18,32 +20,33 @@ from veltrix.domain.orders.registration import (
     PaymentState,
     Registration,
     RegistrationStatus,
+    Ticket,
 )
 
 
-def unpaid_tickets(registration: Registration) -> int:
-    """Count the priced tickets that no money covers. Waitlisted tickets count, because they become holds."""
+def unpaid_items(registration: Registration) -> list[Ticket]:
+    """Return the tickets and donations that no money covers, even if waitlisted: those become holds."""
     if registration.payment is UNSET or registration.status not in ACTIVE:
-        return 0
+        return []
     if registration.status in SEATED and PaymentState.DUE not in registration.payment_states():
-        return 0
-    unpaid = 0
+        return []
+    unpaid = []
     left_minor = registration.spendable_minor()
-    for ticket in registration.tickets_and_donations():
-        if ticket.price_minor <= left_minor:
-            left_minor -= ticket.price_minor
+    for item in registration.tickets_and_donations():
+        if item.price_minor <= left_minor:
+            left_minor -= item.price_minor
         else:
-            unpaid += len(registration.group_of(ticket))
+            unpaid += registration.group_of(item)
     return unpaid
 
 
-def priced_tickets(registration: Registration) -> int:
-    """Count the tickets that have a price or are part of a priced group ticket."""
-    return sum(
-        len(registration.group_of(ticket))
-        for ticket in registration.tickets_and_donations()
-        if ticket.price_minor
-    )
+def unpaid_tickets(registration: Registration) -> int:
+    return sum(item.admits for item in unpaid_items(registration))
+
+
+def priced_tickets(registration: Registration, tickets: Iterable[Ticket]) -> int:
+    """Count those of the order's `tickets` that have a price or are part of a priced group ticket."""
+    return sum(len(registration.group_of(ticket)) for ticket in tickets if ticket.price_minor)
 
 
 def is_releasable(registration: Registration) -> bool:
@@ -54,7 +57,7 @@ def is_releasable(registration: Registration) -> bool:
     # `questions` are unmatched bank payments, and `opened` is an online payment in progress.
     if payment is UNSET or payment.paid_minor or payment.questions or payment.opened is not UNSET:
         return False
-    return unpaid_tickets(registration) > 0 and not registration.checked_in()
+    return bool(unpaid_items(registration)) and not registration.checked_in()
 
 
 def can_be_asked_to_confirm(registration: Registration) -> bool:

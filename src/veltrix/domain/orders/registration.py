@@ -456,6 +456,8 @@ class Registration:
     """False for an application, True once approved (which allows days to pay), and otherwise unset."""
     entry: Entry | UnsetType = UNSET
     """The entry in the event's draw (lottery), if the registration was made before the draw finished."""
+    donor_invitation: int | UnsetType = UNSET
+    """The invitation of somebody who only donated. It is accepted if they add a ticket."""
 
     @property
     def has_fixed_address(self) -> bool:
@@ -761,6 +763,7 @@ class Registration:
             self.origin,
             self.approved,
             self.entry,
+            self.donor_invitation,
         )
 
 

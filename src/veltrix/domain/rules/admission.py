@@ -29,6 +29,7 @@ from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.events import finished_refusal
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import has_no_day_left
+from veltrix.domain.state import Person
 from veltrix.domain.waitlist_promotion import could_ever_fit
 
 
@@ -69,7 +70,8 @@ def _event_code_refusal(context: Context, body: Register) -> StepResult | None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
     if not code.applies_to(body.categories):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
-    if code.uses is not None and context.event_state.code_uses.get(code.hash, 0) >= code.uses:
+    is_used_up = code.uses is not None and context.event_state.code_uses.get(code.hash, 0) >= code.uses
+    if is_used_up and not only_donates(context, body):
         return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code was used {code.uses} times")
     return None
 
@@ -104,6 +106,9 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | 
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
     if not all(code.unlocks(type_keys) for type_keys in locked_tickets):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
+    if not code.categories:  # a donation uses only a code that names it
+        types_per_ticket = [keys for keys in types_per_ticket if context.tickets_among([*keys])]
+        locked_tickets = [keys for keys in locked_tickets if context.tickets_among([*keys])]
     if code.uses is None or not any(
         code.applies_to((key,)) for type_keys in types_per_ticket for key in type_keys
     ):
@@ -115,12 +120,18 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | 
     return None
 
 
+def only_donates(context: Context, body: Register) -> bool:
+    return not context.counts_donations and context.event.spec.are_donations(body.categories)
+
+
 def invitation_refusal(context: Context, body: Register) -> StepResult | None:
     """Refuse if a required invitation is missing or already used."""
     if body.invitation is UNSET:
         if context.event.spec.invited_only and context.enforces(Policy.INVITATION):
             return refused(Refusal.NOT_INVITED, "registration needs an invitation")
-    elif is_invitation_used(context.event_state.code_uses, body.invitation.number):
+    elif not only_donates(context, body) and is_invitation_used(
+        context.event_state.code_uses, body.invitation.number
+    ):
         return refused(Refusal.INVITATION_USED, f"invitation {body.invitation.number} has a registration")
     return None
 
@@ -191,10 +202,10 @@ def party_refusal(context: Context, body: Register) -> StepResult | None:
     )
     if body.invitation is not UNSET:
         max_tickets = min(max_tickets, 1 + body.invitation.companions)
-    if not 1 <= len(body.categories) <= max_tickets:
-        return refused(
-            Refusal.PARTY_TOO_LARGE, f"{len(body.categories)} seats; 1 to {max_tickets} are allowed"
-        )
+    donations = len(body.categories) - len(context.tickets_among(body.categories))
+    max_seats = min(max_tickets + donations, limits.SEATS_PER_REGISTRATION_MAX)
+    if not 1 <= len(body.categories) <= max_seats:
+        return refused(Refusal.PARTY_TOO_LARGE, f"{len(body.categories)} seats; 1 to {max_seats} are allowed")
     if missing := missing_seats(spec, body.categories):
         return refused(Refusal.PARTY_TOO_LARGE, f"a group of category {missing[0]!r} is incomplete")
     return None
@@ -332,14 +343,13 @@ def person_limit_refusal(
 ) -> StepResult | None:
     """Refuse if the added tickets exceed the person's limits, not counting `replaced` registrations."""
     spec = context.event.spec
-    if not (spec.has_per_person_limit and context.enforces(Policy.TICKET_LIMITS)):
+    if not (tickets and spec.has_per_person_limit and context.enforces(Policy.TICKET_LIMITS)):
         return None
-    holdings = context.event_state.person(person)
-    if spec.one_per_email and holdings.registrations > len(replaced):
+    holdings = _holdings(context, person)
+    replaced_parties = [party for order in replaced if (party := context.tickets_of(order))]
+    if spec.one_per_email and holdings.registrations > len(replaced_parties):
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
-    owned_tickets = holdings.seats - sum(
-        len(registration.tickets_and_donations()) for registration in replaced
-    )
+    owned_tickets = holdings.seats - sum(map(len, replaced_parties))
     if spec.seats_per_person is not None and owned_tickets + tickets > spec.seats_per_person:
         detail = f"{owned_tickets} seats are held; {spec.seats_per_person} are allowed"
         return refused(Refusal.SEATS_PER_PERSON, detail)
@@ -348,9 +358,23 @@ def person_limit_refusal(
 
 def second_application_refusal(context: Context, person: str) -> StepResult | None:
     spec = context.event.spec
-    if spec.one_application and spec.takes_applications and context.event_state.person(person).registrations:
+    if spec.one_application and spec.takes_applications and _holdings(context, person).registrations:
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has applied or registered")
     return None
+
+
+def _holdings(context: Context, person: str) -> Person:
+    """The person's orders and tickets that count towards limits."""
+    held = context.event_state.person(person)
+    if context.counts_donations:
+        return Person(held.registrations + held.donation_orders, held.seats + held.donations)
+    return held
+
+
+def _unpaid(context: Context, mailbox_or_network: str) -> int:
+    event = context.event_state
+    donations = event.unpaid_donations[mailbox_or_network] if context.counts_donations else 0
+    return event.unpaid[mailbox_or_network] + donations
 
 
 def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> StepResult | None:
@@ -360,7 +384,7 @@ def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> StepR
     paid.
     """
     spec = context.event.spec
-    unpaid = context.event_state.unpaid[mailbox]
+    unpaid = _unpaid(context, mailbox)
     if spec.unpaid_limit is None or added_tickets <= 0:
         return None
     allowance = mailbox_allowance(spec, spec.unpaid_limit)
@@ -387,7 +411,7 @@ def network_refusal(
     briefly.
     """
     spec = context.event.spec
-    unpaid = context.event_state.unpaid[origin.network]
+    unpaid = _unpaid(context, origin.network)
     if (
         spec.unpaid_limit is None
         or origin.verified
@@ -407,7 +431,7 @@ def exceeds_network_share(context: Context, origin: Origin, added_tickets: int) 
     A network's first unpaid order never does.
     """
     spec = context.event.spec
-    unpaid = context.event_state.unpaid[origin.network]
+    unpaid = _unpaid(context, origin.network)
     if spec.unpaid_limit is None or origin.verified or added_tickets <= 0 or not unpaid:
         return False
     return unpaid + added_tickets > network_share(spec, spec.unpaid_limit)

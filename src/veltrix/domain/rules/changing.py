@@ -16,6 +16,7 @@ from dataclasses import replace
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
+from veltrix.domain.codes import is_invitation_used
 from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
 from veltrix.domain.events.event import AccessCode, Event, TicketType
 from veltrix.domain.events.programme import split_ticket_kind_key, ticket_kind_key
@@ -30,7 +31,7 @@ from veltrix.domain.money.repricing import (
     reprice_ticket,
     share_quantity_discount,
 )
-from veltrix.domain.money.unpaid import unpaid_tickets
+from veltrix.domain.money.unpaid import unpaid_items
 from veltrix.domain.orders.groups import seat_count
 from veltrix.domain.orders.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
@@ -101,9 +102,11 @@ def move(context: Context, body: Move) -> StepResult:
     if not _is_exempt_from_unpaid_limit(registration):
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
-        unpaid_before = 0 if registration.origin is UNSET else unpaid_tickets(registration)
+        unpaid_before = (
+            0 if registration.origin is UNSET else context.count_tickets(unpaid_items(registration))
+        )
         origin = after.origin
-        added_unpaid = unpaid_tickets(after) - unpaid_before
+        added_unpaid = context.count_tickets(unpaid_items(after)) - unpaid_before
         if refusal := mailbox_refusal(context, origin.mailbox, added_unpaid) or network_refusal(
             context, origin, added_unpaid
         ):
@@ -303,6 +306,10 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
     ticket = Ticket(event.next_seat, body.category, ticket_type.price_minor, ticket_type.currency)
     ticket.slot = slot or UNSET
     after = next_version(context, registration)
+    if after.donor_invitation is not UNSET and context.by_registrant and ticket_type.admits:
+        if is_invitation_used(event.code_uses, after.donor_invitation):
+            return refused(Refusal.PARTY_TOO_LARGE, "the invitation has another registration")
+        after.invitation, after.donor_invitation = after.donor_invitation, UNSET
     as_checkout = context.has(Fix.UNIFORM_SALE_CHECKS)
     add_priced_ticket(event.event, after, ticket, ticket_type, context.now_ms, as_checkout=as_checkout)
     record_refunded_days(event.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
@@ -316,10 +323,11 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
 
 def party_size(registration: Registration) -> int:
     """Count the registration's tickets, including those that were transferred to others."""
-    return sum(
-        ticket.addon is UNSET and (ticket.active or ticket.passed_on is not UNSET)
-        for ticket in registration.seats
-    )
+    return sum(item.admits for item in _party(registration))
+
+
+def _party(registration: Registration) -> list[Ticket]:
+    return [item for item in registration.seats if item.addon is UNSET and (item.active or item.passed_on)]
 
 
 def _companion_refusal(context: Context, registration: Registration, body: AddTicket) -> StepResult | None:
@@ -329,11 +337,11 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
     if refusal := closed_refusal(context) or ticket_type_refusal(context, body.category, None):
         return refusal
-    added = seat_count(context.event.spec, body.category)
-    if party_size(registration) + added > 1 + allowance.companions:
+    added = len(context.tickets_among([body.category])) * seat_count(context.event.spec, body.category)
+    if context.count_tickets(_party(registration)) + added > 1 + allowance.companions:
         return refused(Refusal.PARTY_TOO_LARGE, f"the invitation allows {allowance.companions} companions")
     return person_limit_refusal(
-        context, allowance.person, len(registration.tickets_and_donations()) + added, [registration]
+        context, allowance.person, len(context.tickets_of(registration)) + added, [registration]
     )
 
 

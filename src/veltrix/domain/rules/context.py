@@ -5,6 +5,7 @@ A rule is a pure function that accepts a command with facts or refuses it.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from msgspec import UNSET, UnsetType
@@ -42,9 +43,22 @@ class Context:
         """Return whether the active rules version includes this change of behaviour."""
         return self.state.rules_version >= fix.since
 
+    @property
+    def counts_donations(self) -> bool:
+        """Whether the rules version is an earlier one, which treats donations as tickets."""
+        return not self.has(Fix.DONATION_IS_NO_TICKET)
+
+    def tickets_among(self, type_keys: Sequence[str]) -> Sequence[str]:
+        """Return the requested type keys that count as tickets."""
+        return type_keys if self.counts_donations else self.event.spec.without_donations(type_keys)
+
+    def count_tickets(self, items: Sequence[Ticket]) -> int:
+        """Count the tickets among these tickets and donations."""
+        return len(items) if self.counts_donations else sum(item.admits for item in items)
+
     def tickets_of(self, order: Registration) -> list[Ticket]:
-        """Return the order's tickets. Earlier rules versions also count its donations as tickets."""
-        return order.tickets() if self.has(Fix.DONATION_IS_NO_TICKET) else order.tickets_and_donations()
+        """Return the order's active items that count as tickets."""
+        return order.tickets_and_donations() if self.counts_donations else order.tickets()
 
     @property
     def channel(self) -> SalesChannel:

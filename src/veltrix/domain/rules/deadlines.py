@@ -64,7 +64,7 @@ def addon_held_until(ticket: Ticket, until_ms: int) -> Ticket:
     return replace(ticket, addon=replace(ticket.addon, until_ms=until_ms))
 
 
-def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
+def limit_holds(event: EventState, after: Registration, tickets: list[Ticket], now_ms: int) -> None:
     """Shorten a new hold to the end of its tickets' last day or slot.
 
     A hold that begins after that time is left unchanged, because an organizer created it or a payment is
@@ -73,7 +73,7 @@ def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
     before = event.registrations.get(after.id)
     has_new_deadline = before is None or before.hold_number != after.hold_number
     if has_new_deadline and after.status is RegistrationStatus.HELD:
-        until_ms = _usable_until_ms(event, after, after.tickets_and_donations())
+        until_ms = _usable_until_ms(event, after, tickets)
         if now_ms < until_ms < (after.hold_deadline_ms or 0):
             after.hold_deadline_ms = until_ms
     for ticket in after.seats:
@@ -107,7 +107,11 @@ def grant_grace(context: Context, after: Registration) -> bool:
     # Newer rules end the grace period early if the tickets can no longer be used.
     if context.has(Fix.UNIFORM_SALE_CHECKS):
         due_addons = [ticket for ticket in after.seats if ticket.held_until_ms == due_ms]
-        due_tickets = after.tickets_and_donations() if after.status is RegistrationStatus.HELD else due_addons
+        due_tickets = (
+            (context.tickets_of(after) or after.donations())
+            if after.status is RegistrationStatus.HELD
+            else due_addons
+        )
         until_ms = min(until_ms, _usable_until_ms(context.event_state, after, due_tickets))
     # Older rules give no grace period to an unfinished booking of several dates.
     is_excluded = is_incomplete(after) and not context.has(Fix.BOOKING_BY_TRANSFER)

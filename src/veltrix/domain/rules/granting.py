@@ -55,7 +55,7 @@ def readmit(
         if before.status not in ACTIVE:
             # Lower the prices for days that were cancelled and refunded while the order was inactive.
             apply_missed_reductions(spec, after)
-        if not _keep_usable_tickets(event, after, context.now_ms, channel):
+        if not _keep_usable_tickets(event, after, context.tickets_of(after), context.now_ms, channel):
             return refused(Refusal.CATEGORY_NOT_ON_SALE, "its days or slots are over or cancelled")
     elif before.status in (RegistrationStatus.DECLINED, RegistrationStatus.EXPIRED):
         # Earlier versions refuse the whole order instead of dropping tickets.
@@ -77,17 +77,24 @@ def readmit(
     invitation = UNSET if before.uses_invitation else before.invitation
     if invitation is not UNSET and is_invitation_used(event.code_uses, invitation):
         return refused(Refusal.INVITATION_USED, "its invitation was used meanwhile")
-    return duplicate or person_limit_refusal(context, after.person, len(after.tickets_and_donations()))
+    return duplicate or person_limit_refusal(context, after.person, len(context.tickets_of(after)))
 
 
-def _keep_usable_tickets(event: EventState, after: Registration, now_ms: int, channel: SalesChannel) -> bool:
-    """Cancel lapsed tickets and give the others the channel's price. Return whether any ticket remains."""
+def _keep_usable_tickets(
+    event: EventState, after: Registration, tickets: list[Ticket], now_ms: int, channel: SalesChannel
+) -> bool:
+    """Cancel lapsed tickets and give the others the channel's price. Return whether the order remains.
+
+    The order ends with the last of `tickets`, so that nobody pays a donation without getting a seat.
+    """
     if event.lapses.are_possible:
         lapsed = [
             ticket.number
             for ticket in after.active_tickets()
             if event.lapses.ticket_until_ms(after, ticket, channel) <= now_ms
         ]
+        if tickets and all(ticket.number in lapsed for ticket in tickets):
+            lapsed = [item.number for item in after.seats]
         _cancel_without_fee(after, lapsed)
         if after.status is RegistrationStatus.CANCELLED:
             return False
@@ -136,7 +143,9 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
         now_ms,
         most,
         offering=offering,
-        readmit=lambda after: _keep_usable_tickets(event, after, now_ms, SalesChannel.WAITLIST),
+        readmit=lambda after: _keep_usable_tickets(
+            event, after, after.tickets_and_donations(), now_ms, SalesChannel.WAITLIST
+        ),
     )
 
 

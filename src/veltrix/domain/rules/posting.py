@@ -40,7 +40,10 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     # A ticket for a day or time slot lapses when that time has passed, and its hold (temporary reservation)
     # must not last longer. Older versions of the business rules lack this limit.
     if event.lapses.are_possible and after.hold_deadline_ms and version >= Fix.UNIFORM_SALE_CHECKS.since:
-        limit_holds(event, after, now_ms)
+        counts_donations = version < Fix.DONATION_IS_NO_TICKET.since
+        limit_holds(
+            event, after, after.tickets_and_donations() if counts_donations else after.tickets(), now_ms
+        )
     spec = event.event.spec
     before = event.registrations.get(after.id)
     # `occupancy` exists only for an event with a seating plan.

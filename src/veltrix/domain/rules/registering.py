@@ -63,6 +63,7 @@ from veltrix.domain.rules.admission import (
     mailbox_refusal,
     network_refusal,
     offered_methods,
+    only_donates,
     party_refusal,
     payment_method_refusal,
     person_limit_refusal,
@@ -85,7 +86,7 @@ def register(context: Context, body: Register) -> StepResult:
     Accepting an invitation cancels any applications with the same e-mail address, because anybody could have
     submitted an application under that address.
     """
-    if body.invitation is UNSET:
+    if body.invitation is UNSET or only_donates(context, body):
         return tag_with_device(body.device, _register(context, body, replaced=()))
     applications = [
         application
@@ -135,9 +136,10 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         or payment_method_refusal(context, body)
     )
     event = context.event_state
-    if refusal is None and event.event.has_pending_draw and _is_subject_to_selection(context, body):
+    people = len(context.tickets_among(body.categories))
+    if not refusal and people and event.event.has_pending_draw and _is_subject_to_selection(context, body):
         return _enter_draw(context, body)
-    if refusal := refusal or person_limit_refusal(context, body.person, len(body.categories), replaced):
+    if refusal := refusal or person_limit_refusal(context, body.person, people, replaced):
         return _record_refusal(context, body, refusal)
     is_seated = can_seat(event, event.need_of(ticket_kinds(body)))
     if not is_seated and (refusal := _price_step_refusal(context, body) or _waitlist_refusal(context, body)):
@@ -210,7 +212,11 @@ def _is_subject_to_selection(context: Context, body: Register) -> bool:
 
 
 def _must_apply(context: Context, body: Register) -> bool:
-    return context.event.spec.needs_approval_for(body.categories) and _is_subject_to_selection(context, body)
+    spec = context.event.spec
+    needs_approval = spec.needs_approval_for(body.categories) or (
+        spec.needs_approval and context.counts_donations
+    )
+    return needs_approval and _is_subject_to_selection(context, body)
 
 
 def _enter_draw(context: Context, body: Register) -> StepResult:
@@ -226,7 +232,7 @@ def _enter_draw(context: Context, body: Register) -> StepResult:
     registration = _build_registration(context, body, status)  # so its add-ons show what is available
     refusal = _total_refusal(body, registration)
     if is_late:
-        refusal = refusal or person_limit_refusal(context, body.person, len(body.categories))
+        refusal = refusal or person_limit_refusal(context, body.person, len(context.tickets_of(registration)))
     if not could_ever_fit(event, needed_seats):
         refusal = refusal or refused(Refusal.PARTY_TOO_LARGE, "the party is larger than the event")
     refusal = refusal or entries_refusal(context)
@@ -296,7 +302,7 @@ def _limit_unpaid(context: Context, body: Register, registration: Registration) 
     origin, payment = registration.origin, registration.payment
     if origin is UNSET or payment is UNSET:
         return None
-    priced_count = priced_tickets(registration)
+    priced_count = priced_tickets(registration, context.tickets_of(registration))
     if refusal := mailbox_refusal(context, origin.mailbox, priced_count):
         return refusal
     can_confirm_quickly = payment.method is PaymentMethod.ONLINE or (
@@ -361,10 +367,12 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
     spec = context.event.spec
     registration = _new_registration(context, body, status, _build_tickets(context, body))
     registration.visit = body.visit
-    if body.invitation is not UNSET:
-        registration.invitation = body.invitation.number
-    else:
+    if body.invitation is UNSET:
         registration.origin = body.origin
+    elif only_donates(context, body):
+        registration.donor_invitation = body.invitation.number
+    else:
+        registration.invitation = body.invitation.number
     if body.order is not UNSET:
         registration.account = Account(body.order)
     registration.invoice_wish = body.invoice
@@ -376,6 +384,8 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
     if body.access_code is not None and spec.codes_by_category:
         registration.access_code = None  # the code's uses are counted per ticket instead
         code = find_code(spec, body.access_code)
+    elif body.access_code is not None and only_donates(context, body):
+        registration.access_code = None
     if code is not None or spec.quantity_discounts or spec.prorated:
         _apply_discounts(context, body, code, registration)
     if body.arrangement is not UNSET:
@@ -488,7 +498,7 @@ def _apply_discounts(
         uses_left = (
             None if code.uses is None else code.uses - times_used(context.event_state.code_uses, code.hash)
         )
-        applied_code = AppliedCode(code, uses_left)
+        applied_code = AppliedCode(code, uses_left, context.counts_donations)
     lines = price_lines(spec, choices, applied_code, context.now_ms)
     stated_prices = (
         dict(enumerate(body.prices)) if body.prices and prices_are_already_paid(context, body) else {}

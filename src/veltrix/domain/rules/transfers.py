@@ -93,7 +93,9 @@ def transfer(context: Context, body: Transfer) -> StepResult:
     to_another_person = body.person != registration.person
     if body.seat is not None and not (to_another_person and splits_off(registration, body.seat)):
         return _change_attendee(context, body, registration, tickets[0])
-    if to_another_person and (refusal := person_limit_refusal(context, body.person, len(tickets))):
+    if to_another_person and (
+        refusal := person_limit_refusal(context, body.person, context.count_tickets(tickets))
+    ):
         return refusal
     if registration.account is not UNSET and len(registration.account.buyers) >= limits.FORMER_HOLDERS_MAX:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, f"it was transferred {limits.FORMER_HOLDERS_MAX} times")
@@ -118,7 +120,8 @@ def may_transfer(spec: EventSpec, registration: Registration, seat: int | None) 
     type_keys = [
         ticket.category for ticket in registration.tickets_and_donations() if seat in (None, ticket.number)
     ]
-    return spec.passing_on and registration.status not in UNDECIDED and not spec.needs_approval_for(type_keys)
+    is_personal = spec.needs_approval or spec.needs_approval_for(type_keys)
+    return spec.passing_on and registration.status not in UNDECIDED and not is_personal
 
 
 def _transfer_fact(context: Context, body: Transfer, before: Registration, after: Registration) -> Fact:
@@ -314,7 +317,7 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
         if context.by_registrant and registration.status is RegistrationStatus.ENTERED:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "an entry is for the address that confirmed it")
         if body.person != registration.person and (
-            refusal := person_limit_refusal(context, body.person, len(registration.tickets_and_donations()))
+            refusal := person_limit_refusal(context, body.person, len(context.tickets_of(registration)))
         ):
             return refusal
     after = _with_new_contact(context, body, registration)

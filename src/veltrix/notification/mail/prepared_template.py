@@ -304,11 +304,10 @@ class PreparedTemplate:
         values |= branding_values(branding, self._sender.base_url, with_cover=self.layout.cover)
         values["is_donation"] = variant.is_donation
         values["brand"] = clean(branding.name)
-        values["all_tickets"] = f"{self._sender.base_url}/tickets" if self.has_link else ""
+        links_to_tickets = self.has_link and not variant.is_donation
+        values["all_tickets"] = f"{self._sender.base_url}/tickets" if links_to_tickets else ""
         has_valid_ticket = variant.status is _CONFIRMED and not values["gone"] and not variant.transferred
-        values["has_wallet"] = (
-            self._sender.wallet and self.has_link and has_valid_ticket and not variant.is_donation
-        )
+        values["has_wallet"] = self._sender.wallet and links_to_tickets and has_valid_ticket
         return values
 
     def _values(self, variant: Variant, details: Details) -> dict[str, object]:
@@ -328,7 +327,7 @@ class PreparedTemplate:
             "has_codes": self.layout.codes,
             "gone": self._are_tickets_void(variant),
             "status": str(variant.status),
-            "ticketed": variant.status is _CONFIRMED,
+            "ticketed": variant.status is _CONFIRMED and not variant.is_donation,
             "may_confirm": is_held
             and spec.payment is None
             and (hold_settings is None or hold_settings.registrant_may_confirm),

@@ -610,7 +610,7 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
         ]
     else:
         addons = []
-    addons = [ticket for ticket in addons if ticket.addon is not UNSET]
+    addons = [ticket for ticket in addons if not ticket.admits]  # a donation is named like an add-on
     return _payment_details(kind, data)._replace(
         has_ticket_link=any(
             ticket.person is not UNSET and ticket.box is data.payload for ticket in registration.seats

@@ -509,7 +509,7 @@ class TicketLines:
             "full": money(key.undiscounted_minor) if key.undiscounted_minor and itemized else "",
             "tax": _tax(ticket_type, key, self._language) if itemized else "",
             "mark": key.status_label,
-            "numbered": self._itemized,
+            "numbered": self._itemized and not (ticket_type and ticket_type.is_donation),
         }
         if key.is_addon:
             return self._texts.addon(self._language, values)

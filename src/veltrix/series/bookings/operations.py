@@ -316,26 +316,26 @@ class BookingOperations:
         """
         commands = [envelope.body for envelope in envelopes if isinstance(envelope.body, Register)]
         occupancy = await self._availability.common_occupancy([cached.event for cached in cached_events])
+        spec = cached_events[0].event.spec
+        type_keys = spec.without_donations(commands[0].categories)
         # Find the pool of reserved seats for each ticket. A ticket that needs no reserved seat has none.
-        pool_per_ticket = [
-            occupancy.hall.pool_of(cached_events[0].event.spec.ticket_type(key))
-            for key in commands[0].categories
-        ]
+        pool_per_ticket = [occupancy.hall.pool_of(spec.ticket_type(key)) for key in type_keys]
         seated_pools = list(filter(None, pool_per_ticket))
         held = existing.value.registrations() if existing else []
         if held and (registration := await self._queries.registration(held[0].registration)):
             seats = iter(list(registration.reserved_seats().values()))
         elif seated_pools and occupancy.has_room_for(seated_pools):
-            group_starts = group_start_indexes(
-                cached_events[0].event.spec, compress(commands[0].categories, pool_per_ticket)
-            )
+            group_starts = group_start_indexes(spec, compress(type_keys, pool_per_ticket))
             seats = iter(occupancy.choose(seated_pools, group_ids=group_starts))
         else:
             return
-        requested_seats = tuple(pool and next(seats, None) for pool in pool_per_ticket)
+        requested_seats = [pool and next(seats, None) for pool in pool_per_ticket]
         for command in commands:
-            if not command.spots and len(command.categories) == len(requested_seats):
-                command.spots = requested_seats
+            if not command.spots and len(spec.without_donations(command.categories)) == len(type_keys):
+                remaining = iter(requested_seats)
+                command.spots = tuple(
+                    None if spec.is_donation(key) else next(remaining) for key in command.categories
+                )
 
     async def _refusal_faults(self, booking: Booking, language: str) -> list[FieldFault]:
         """One fault for each refused occurrence, with the reason."""

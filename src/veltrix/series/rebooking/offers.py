@@ -242,12 +242,13 @@ class Rebookings:
         return by_staff or min((window.opens_ms or 0 for window in spec.windows), default=0) <= now_ms
 
     async def _is_registered(self, event_id: str, email: str) -> bool:
-        """Whether this address already has an active registration for the event."""
+        """Whether this address already has tickets for the event."""
         if not email:
             return False
         cached_event = await self._event_cache.find(event_id)
         query = Filter(event_id, ACTIVE, cached_event.hashes.person(email))
-        return bool(await self._ports.queries.registrations(query, after=-1, limit=1))
+        orders = await self._ports.queries.registrations(query, after=-1, limit=limits.PAGE_MAX_ROWS)
+        return any(order.tickets() for order in orders)
 
     async def rebook(
         self,

@@ -116,6 +116,11 @@ class EventPageView(NamedTuple):
         return self.draw is not None and not self.draw.is_done
 
     @property
+    def is_single_choice(self) -> bool:
+        """Whether an order has one ticket, and no donation can join it."""
+        return self.seats_most == 1 and all(ticket.admits for ticket in self.on_sale)
+
+    @property
     def orderable(self) -> list[TicketTypeView]:
         """The tickets on sale, and their later price steps."""
         return _with_later_steps(self.on_sale, self.tickets)
@@ -379,8 +384,8 @@ def _max_tickets(
     upper_bounds = [spec.seats_per_registration, limits.SEATS_PER_REGISTRATION_MAX]
     if spec.seats_per_person is not None:
         upper_bounds.append(spec.seats_per_person)
-    # A donation admits nobody, so free seats limit the order only if no donation is on sale.
-    if pools and on_sale and all(ticket_type.admits for ticket_type in on_sale):
+    on_sale = [ticket_type for ticket_type in on_sale if ticket_type.admits]
+    if pools and on_sale:
         waits = may_wait or any(
             ticket_type.offer is TicketTypeAvailability.WAITLIST for ticket_type in on_sale
         )

@@ -85,6 +85,7 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     if not any(name.startswith(QUANTITY_PREFIX) for name in values.keys() - addon_fields):
         return []
     admission_keys = [ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None]
+    admission_keys.sort(key=spec.is_donation)  # the first entry is the contact's ticket
     # One type key for each requested person. A group ticket counts once for each of its members.
     unassigned = [
         key for key in admission_keys for _ in range(_quantity(values, key) * seat_count(spec, key))

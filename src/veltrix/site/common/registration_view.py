@@ -69,6 +69,12 @@ from veltrix.site.common.ticket_types import ON_SALE, TicketTypeView, TicketType
 from veltrix.texts import texts
 from veltrix.web.links import Links
 
+_DONATION_HEADINGS = {
+    RegistrationStatus.HELD: "status_donated",
+    RegistrationStatus.CONFIRMED: "status_donated",
+    RegistrationStatus.EXPIRED: "status_cancelled",
+}
+
 
 class AddOnView(NamedTuple):
     """An extra that was booked with a ticket, such as a workshop or a dinner."""
@@ -416,20 +422,10 @@ class RegistrationViewBuilder:
         due."""
         spec = self._event.spec
         tickets = self._registration.tickets()
-        ticket_types = [spec.ticket_type(ticket.category) for ticket in tickets]
-        if (
-            len(
-                {
-                    pool
-                    for ticket_type in ticket_types
-                    if ticket_type is not None
-                    for pool in ticket_type.pools
-                }
-            )
-            > 1
-        ):
+        ticket_types = filter(None, (spec.ticket_type(ticket.category) for ticket in tickets))
+        if len({pool for ticket_type in ticket_types for pool in ticket_type.pools}) > 1:
             yield self._text["waits_rule"]
-        if any(ticket.price_minor for ticket in tickets):
+        if any(item.price_minor for item in self._registration.tickets_and_donations()):
             yield self._text["pay_waits"]
 
     def _cancellation_policy(self) -> str:
@@ -532,8 +528,8 @@ class RegistrationViewBuilder:
         if is_withdrawn_entry(registration, event):
             return status, ended_entry_heading(registration, self._language), ""
         heading = text[f"status_{status.value}"]
-        if status is RegistrationStatus.CONFIRMED and registration.is_donation:
-            heading = text["status_donated"]
+        if registration.is_donation and status in _DONATION_HEADINGS and not needs_mail_code(registration):
+            return status, text[_DONATION_HEADINGS[status]], ""
         if has_won(registration, event):
             heading = texts(self._language, "pages")["entry"]["won"]
         if registration.is_application:
@@ -558,9 +554,8 @@ class RegistrationViewBuilder:
             ticket.passed_on is not UNSET for ticket in registration.seats
         ):
             return status, text["status_passed_on"], ""
-        if self._is_released_as_suspicious():
-            return status, heading, text["lead_suspicious"]
-        return status, heading, text["lead_expired"] if status is RegistrationStatus.EXPIRED else ""
+        lead = text["lead_expired"] if status is RegistrationStatus.EXPIRED else ""
+        return status, heading, text["lead_suspicious"] if self._is_released_as_suspicious() else lead
 
     def _is_released_as_suspicious(self) -> bool:
         payment = self._registration.payment

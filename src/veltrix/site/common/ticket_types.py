@@ -199,7 +199,7 @@ class TicketTypeViewBuilder:
                 for step, pools in steps_on_sale(self._spec, ticket_type.key, self._now_ms, self._code)
             },
             is_code_applied=self._code is not None
-            and is_code_used_for(self._spec, self._code, ticket_type.key),
+            and is_code_used_for(AppliedCode(self._code, left=None), ticket_type),
             needs_approval=ticket_type.addon_to is None and self._spec.needs_approval_for((ticket_type.key,)),
             admits=ticket_type.admits,
         )

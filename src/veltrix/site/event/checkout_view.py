@@ -183,6 +183,15 @@ class Checkout:
         self.slots = SlotSelection(view, self.values, self.steps, fmt)
         self.quote = quote_form(view, self.values, self.steps, applied, fmt)
 
+    @cached_property
+    def _max_items(self) -> int:
+        """The limit of tickets, plus the donations in the form."""
+        indexes = range(requested_ticket_count(self.values, limits.SEATS_PER_REGISTRATION_MAX))
+        donations = sum(
+            self._spec.is_donation(self.values.get(f"s{index}.category", "")) for index in indexes
+        )
+        return min(self.page.seats_most + donations, limits.SEATS_PER_REGISTRATION_MAX)
+
     def _tickets_on_sale(self, *, is_new_code: bool) -> list[str]:
         """Return the key of a ticket type on sale for each ticket in the form, replacing outdated price
         steps.
@@ -191,7 +200,7 @@ class Checkout:
         the access code has only one type. A newly entered code switches as many tickets as it covers to the
         code's ticket type. A donation is never a default.
         """
-        count = requested_ticket_count(self.values, self.page.seats_most)
+        count = requested_ticket_count(self.values, self._max_items)
         code_type_keys = () if self._code is None else self._code.categories
         keys_on_sale = sorted(
             (ticket.key for ticket in self.page.on_sale if ticket.admits),
@@ -231,14 +240,13 @@ class Checkout:
     @property
     def obstacle(self) -> str:
         """Why this selection cannot be ordered; empty if it can."""
-        max_tickets = self.page.seats_most
         if not self._tickets:
             return str(self._text["no_ticket"])
         if (
             "s0.category" in self.values
-            and requested_ticket_count(self.values, max_tickets + 1) > max_tickets
+            and requested_ticket_count(self.values, self._max_items + 1) > self._max_items
         ):
-            return str(self._text["too_many_tickets"].format(count=max_tickets))
+            return str(self._text["too_many_tickets"].format(count=self.page.seats_most))
         if self._addons_fit:
             return self.slots.entry_fault
         requested_addons = (
@@ -311,7 +319,7 @@ class Checkout:
         step_keys = [step.key for step in price_steps(self._spec, ticket_type.key, self._code)]
         next_step = next((ticket for ticket in self.page.tickets if [ticket.key] == step_keys[1:2]), None)
         note = ticket_type.note
-        max_quantity = self.page.seats_most
+        max_quantity = self.page.seats_most if ticket_type.admits else self._spec.seats_per_registration
         if ticket_type.offer is TicketTypeAvailability.FREE and (
             ticket_type.free > limits.FEW_TICKETS_LEFT
             or ticket_type.free > free_seats_for(self.view, ticket_type.key)  # its entry times have fewer
@@ -391,7 +399,7 @@ class Checkout:
     @property
     def carried(self) -> dict[str, str]:
         """The details that a visitor typed before going back to the tickets."""
-        has_own_field = self.page.seats_most == 1 and not self.page.closed
+        has_own_field = self.page.is_single_choice and not self.page.closed
         return {
             name: text
             for name, text in self.values.items()
@@ -521,9 +529,18 @@ class Checkout:
         return self._spec.needs_approval_for(self.steps)
 
     @property
+    def is_donation(self) -> bool:
+        return self._spec.are_donations(self.steps)
+
+    @property
+    def enters(self) -> bool:
+        """Whether the selected tickets enter a draw."""
+        return self.page.enters and not self.is_donation
+
+    @property
     def is_decided_later(self) -> bool:
         """Whether the organizer or a draw decides the order later. The payment method is chosen only then."""
-        return self.applies or self.page.enters
+        return self.applies or self.enters
 
     @cached_property
     def waits(self) -> bool:
@@ -551,6 +568,6 @@ class Checkout:
             "pools": {ticket.key: ticket.pools for ticket in orderable},
             "stepPools": [pool for ticket in orderable for pool in ticket.steps.get(ticket.key, ())],
             "waitlist": self.page.waitlist,
-            "strict": self.page.strict and not all(map(self._spec.is_donation, self.steps)),
+            "strict": self.page.strict and not self.is_donation,
             "timed": bool(self._spec.slot_rows),  # only the server knows which slots are free
         }

@@ -481,7 +481,9 @@ class EventPages:
         again.
         """
         receipt = self._links.receipt(envelope.id, queued.partition, queued.offset, envelope.fingerprint)
-        response = self._pages.redirect(request, f"/d/{receipt}", "&entry=1" if awaits_draw(event) else "")
+        donates = isinstance(envelope.body, Register) and event.spec.are_donations(envelope.body.categories)
+        query = "&entry=1" if awaits_draw(event) and not donates else ""
+        response = self._pages.redirect(request, f"/d/{receipt}", query)
         if isinstance(envelope.body, Register):
             now_ms = self._ports.clock.now_ms()
             secure = self._settings.current.base_url.startswith("https:")

@@ -38,7 +38,11 @@ class CompanionSection:
         if access.seat is not None or registration.status not in ACTIVE:
             return []
         allowance = await self._invitations.allowance(event, registration)
-        if allowance is None or party_size(registration) > allowance.companions:
+        if (
+            allowance is None
+            or not registration.invitation
+            or party_size(registration) > allowance.companions
+        ):
             return []
         view = await self._queries.event(event.id)
         fmt = self._pages.formatter(request)

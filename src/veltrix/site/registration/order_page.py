@@ -337,10 +337,11 @@ class OrderPageBuilder:
             and (self._booking.whole or not self._view.may_cancel)
         ):
             return str(self._text["give_back_all_dates"])
-        if self._sections["card"] or (self._view.status == "held" and self._access.seat is None):
+        has_no_tickets = self._sections["card"] or self._access.registration.is_donation
+        if has_no_tickets or (self._view.status == "held" and self._access.seat is None):
             return str(self._text["cancel_order"])
         # Without active tickets, the count 2 selects the plural.
-        return str(self._text["give_back_tickets"].format(count=len(self._active_tickets) or 2))
+        return str(self._text["give_back_tickets"].format(count=_ticket_count(self._tickets) or 2))
 
     def _cancellation_options(self) -> Iterator[CancellationOption]:
         """Yield what can be cancelled. A view's `back` is the refund that its cancellation would bring."""
@@ -351,7 +352,10 @@ class OrderPageBuilder:
         if booking and booking.cancellable_dates:
             yield self._cancel_booking_option()
         for ticket in self._tickets:
-            if ticket.may_cancel and not only_all_dates:
+            if ticket.may_cancel and not only_all_dates and ticket.is_donation:
+                button = text["addon_cancel"].format(addon=ticket.title)
+                yield CancellationOption(ticket.title, "", ticket.back, "", button, ticket.number)
+            elif ticket.may_cancel and not only_all_dates:
                 consequence = (
                     text["tickets_end"].format(count=ticket.group_size)
                     if self._view.status == "confirmed"
@@ -390,7 +394,7 @@ class OrderPageBuilder:
         view = self._view
         text = self._text
         count = _ticket_count(self._active_tickets)
-        label = text["all_tickets"]
+        label = text["your_order" if count < len(self._active_tickets) else "all_tickets"]
         detail = ""
         if len(self._active_tickets) == 1:
             label = self._display_name(self._active_tickets[0])
@@ -456,9 +460,7 @@ class OrderPageBuilder:
 
 
 def _ticket_count(tickets: list[TicketView]) -> int:
-    """Count the active tickets. Donations count only if there is nothing else."""
-    active = [ticket for ticket in tickets if ticket.active]
-    return sum(not ticket.is_donation for ticket in active) or len(active)
+    return sum(ticket.active and not ticket.is_donation for ticket in tickets)
 
 
 def _joined(*parts: str) -> str:

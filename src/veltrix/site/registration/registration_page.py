@@ -16,8 +16,6 @@ from functools import cache, partial
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
-from msgspec import UNSET
-
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.gateway import CommandGateway
@@ -574,7 +572,7 @@ class RegistrationPages:
         """The message that confirms a cancellation: it names an add-on by its title, and a ticket by its
         position."""
         text: Mapping[str, str] = texts(self._pages.language(request), "pages")
-        if ticket.addon is UNSET:
+        if ticket.admits:
             return text["done_seat"].format(number=access.registration.place_of(ticket.number))
         spec = self._pages.translated(request, access.cached_event.event).spec
         return text["done_addon"].format(

@@ -8,6 +8,8 @@ step has sold out. Hidden fields record what was displayed for each date:
 - `total.<event id>` is the date's total.
 - `without.<event id>` lists the fields that do not apply to the date, such as a used-up access code.
 
+A donation is ordered once, with the earliest date.
+
 The API request is built from the form alone, so a resubmitted form produces the same request, even if the
 first submission took the last seat.
 """
@@ -26,7 +28,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec
-from veltrix.domain.money.pricing import AppliedCode, QuoteLine, first_step, price_steps
+from veltrix.domain.money.pricing import AppliedCode, Quote, QuoteLine, first_step, price_steps
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.formatting.formatter import Formatter
@@ -121,6 +123,8 @@ class Basket(Checkout):
         super().__init__(view, page_view, values, applied, fmt, is_new_code=is_new_code)
         self._offers, self.is_course = offers, is_course
         self.dates = [self._checkout_of(offer) for offer in chosen]
+        for date in sorted(self.dates, key=lambda date: _date_order(date.view.event))[1:]:
+            date.quote = Quote([line for line in date.quote.lines if not line.category.is_donation])
         steps_by_date = [date.steps for date in self.dates if self._sells_chosen_tickets(date)]
         # For each ticket, the form uses the latest price step (the one with the fewest successors) that
         # applies on any date.
@@ -159,16 +163,19 @@ class Basket(Checkout):
         """The message that explains why the selection cannot be booked; empty if it can."""
         if not self.dates:
             return str(self._text["several_none"])
+        if self.is_donation and len(self.dates) > 1:
+            return str(self._text["no_ticket"])
         return super().obstacle or " ".join(filter(None, map(self._unbookable_reason, self.dates)))
 
     def _unbookable_reason(self, date: Checkout) -> str:
         """Return the message that explains why this date cannot be booked, or "" if it can."""
+        tickets = self._spec.without_donations(self.steps)
         # Count the tickets by their type's last price step, so that all steps of a type count together.
         for key, count in Counter(
-            price_steps(self._spec, step, self._code)[-1].key for step in self.steps
+            price_steps(self._spec, step, self._code)[-1].key for step in tickets
         ).items():
             free = min(free_seats_for(date.view, key), total_free := occupancy_of(date.view).free)
-            if free < count or total_free < len(self.steps):
+            if free < count or total_free < len(tickets):
                 return str(
                     self._text["several_room"].format(
                         date=format_start(date.view.event, self._fmt), free=free
@@ -260,21 +267,18 @@ class Basket(Checkout):
             groups[
                 "" if line.category.addon_to is None else line.category.key, line.ticket, line.waits
             ].append(line)
-        return SummaryLine.counted(
-            SummaryLine.of(
-                self._text["several_line"].format(
-                    title=" / ".join(dict.fromkeys(titles[line.category.key] for line in lines)),
-                    count=len(lines),
-                ),
-                lines,
-            )
-            for _, lines in sorted(groups.items())
-        )
+        summary = []
+        for _, lines in sorted(groups.items()):
+            title = " / ".join(dict.fromkeys(titles[line.category.key] for line in lines))
+            if not lines[0].category.is_donation:
+                title = self._text["several_line"].format(title=title, count=len(lines))
+            summary.append(SummaryLine.of(title, lines))
+        return SummaryLine.counted(summary)
 
     def _row(self, ticket_type: TicketTypeView, chosen: int) -> TicketRow:
         """Build a ticket row without availability, which is shown per date. A course gets its total price."""
         row = super()._row(ticket_type, chosen)
-        if self.is_course:
+        if self.is_course and ticket_type.admits:
             price = course_price(ticket_type, [(date.view, date.applied) for date in self.dates], self._fmt)
             price += " " + self._text["several_price"].format(count=len(self.dates))
             row = row._replace(category=ticket_type._replace(price=price, before=""), later_price="")
@@ -346,6 +350,8 @@ def booking_body(
         steps = values[DATE_PREFIX + event.id].split(_STEP_SEPARATOR, limits.SEATS_PER_REGISTRATION_MAX)[1:]
         fields = _with_tickets({name: values[name] for name in values.keys() - omitted}, steps, event.spec)
         body = register_body_from_form(fields, event.spec, language, locale)
+        if event is not min(events, key=_date_order):
+            body.seats = [seat for seat in body.seats if not event.spec.is_donation(seat.category)]
         bodies.append(body)
         shown_minor = whole_number(values.get(f"total.{event.id}", ""))
         dates.append(
@@ -361,6 +367,10 @@ def booking_body(
     first = bodies[0]
     same_seats = "same_spots" in values or UNSET
     return BookingBody(first.contact, dates, first.payment or UNSET, first.invoice or UNSET, same_seats)
+
+
+def _date_order(event: Event) -> tuple[int, str]:
+    return event.spec.starts_ms(), event.id
 
 
 def _with_tickets(values: Mapping[str, str], tickets: Sequence[str], spec: EventSpec) -> dict[str, str]:

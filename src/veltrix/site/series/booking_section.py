@@ -102,9 +102,7 @@ class BookingSectionView(NamedTuple):
 def _active_view(active: Sequence[BookedOccurrence], fmt: Formatter) -> ActiveOccurrencesView:
     return ActiveOccurrencesView(
         date_count=len(active),
-        ticket_count=sum(
-            ticket.active for occurrence in active for ticket in occurrence.registration.tickets()
-        ),
+        ticket_count=sum(len(occurrence.registration.tickets()) for occurrence in active),
         payment_summary=paid_phrases(
             holder_statement((event, registration) for registration, event in active), fmt
         ),

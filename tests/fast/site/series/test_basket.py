@@ -217,6 +217,19 @@ async def test_booking_gets_the_same_seat_on_every_date(opens_map):
         assert seats == [seat_choice.get("s0.spot", "Stalls/C/4")] * 3
 
 
+async def test_a_donation_is_charged_once_for_several_dates():
+    async with running_platform() as platform:
+        gift = STANDARD | {"key": "gift", "pools": [], "admits": 0}
+        path, events = await three_dates(platform, **YOGA | {"categories": [gift, STANDARD]})
+        _, total = await buy(platform, path, {"n.gift": 1, "n.std": 1}, {})
+        assert total == 8_000
+        assert [order["payment"]["total_minor"] for order in await last_orders(platform, events)] == [
+            4_000,
+            2_000,
+            2_000,
+        ]
+
+
 async def test_a_ticket_that_one_date_lacks_is_not_replaced_by_another():
     async with running_platform() as platform:
         box = STANDARD | {"key": "box", "pools": ["mats"]}

@@ -43,6 +43,7 @@ from tests.support.rules_versions import APPROVAL, VERSION_7
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
+    AddTicket,
     AdoptRules,
     Approve,
     Cancel,
@@ -436,6 +437,28 @@ async def test_one_per_email_constraint_rejects_a_second_active_registration(
     assert await ledger_rows(ledger.adapter) == before
     cancelled = replace(first, status=RegistrationStatus.CANCELLED, version=2)
     await ledger.adapter.commit(replace(changes, registrations=[*forged, cancelled]))
+
+
+async def test_a_donation_stays_outside_the_one_per_email_constraint(ledger: AdapterUnderTest[LedgerAdapter]):
+    """Anna's first order is in the unique index, and is a donation once she has returned its ticket."""
+    owner = await new_partition_owner(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(Fix.DONATION_IS_NO_TICKET.since)))
+    spec = event_spec(one_per_email=True)
+    event = await owner.create(spec)
+    first = await owner.create_registration(event, "anna")
+    gift = replace(spec.categories[0], key="gift", pools=(), admits=0)
+    for command in (
+        ChangeEvent(replace(spec, categories=(*spec.categories, gift)), if_version=2),
+        AddTicket(first.id, "gift"),
+        Cancel(first.id, first.seats[0].number),
+    ):
+        await owner.decide(owner.envelope(command, event))
+    await owner.create_registration(event, "anna", "std", "gift")
+    await owner.create_registration(event, "anna", "gift")
+    loaded = await ledger.adapter.load(0, RequiredKeys(people={(event, "anna")}))
+    assert loaded.people[event, "anna"] == Person(registrations=1, seats=1, donation_orders=2, donations=3)
+    refused = await owner.decide(owner.register(event, "anna"))
+    assert refused.decisions[0].outcome is Outcome.REFUSED
 
 
 async def test_registrations_can_swap_persons_within_a_batch(ledger: AdapterUnderTest[LedgerAdapter]):

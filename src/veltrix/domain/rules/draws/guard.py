@@ -61,7 +61,9 @@ def guard_entries(context: Context, decided: StepResult) -> StepResult:
             after.entry = Entry(before.entry.mailbox, before.entry.arrival)
         else:
             # The tickets may have changed, so recompute the seats needed from each pool.
-            after.entry = replace(after.entry, need=context.event_state.need_of(_ticket_types(after)))
+            after.entry = replace(
+                after.entry, need=context.event_state.need_of(_ticket_types(context, after))
+            )
         if publishes_removals and not is_list_frozen and (removal := _removal(context, before, after)):
             after.entry = replace(after.entry, removal=removal)
     return decided
@@ -85,7 +87,8 @@ def _removal(context: Context, before: Registration, after: Registration) -> Rem
         return Removal.CHANGED
     if after.status is not RegistrationStatus.ENTERED:
         return Removal(_why_skipped(context))
-    return None if context.by_registrant or _ticket_types(after) == _ticket_types(before) else Removal.CHANGED
+    is_same = _ticket_types(context, after) == _ticket_types(context, before)
+    return None if context.by_registrant or is_same else Removal.CHANGED
 
 
 def _why_skipped(context: Context) -> EntryOutcome:
@@ -105,9 +108,9 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
         return f"{limits.DRAW_CORRECTIONS_MAX} corrected addresses are not confirmed yet"
     # The organizer must not favour an entrant with a ticket type that is hidden, needs an access code
     # (`event.locked`) or is not on sale.
-    for key in () if context.by_registrant else _ticket_types(after):
+    for key in () if context.by_registrant else _ticket_types(context, after):
         ticket_type = event.event.spec.ticket_type(key)
-        if ticket_type is None or key in _ticket_types(before):
+        if ticket_type is None or key in _ticket_types(context, before):
             continue
         if ticket_type.hidden or key in event.locked or not is_on_sale(context, ticket_type):
             return f"other entrants cannot choose category {key!r}"
@@ -121,5 +124,5 @@ def _locked_fields(registration: Registration) -> tuple[object, ...]:
     return registration.person, registration.holder, registration.box, tickets
 
 
-def _ticket_types(registration: Registration) -> tuple[str, ...]:
-    return tuple(ticket.category for ticket in registration.tickets_and_donations())
+def _ticket_types(context: Context, registration: Registration) -> tuple[str, ...]:
+    return tuple(ticket.category for ticket in context.tickets_of(registration))

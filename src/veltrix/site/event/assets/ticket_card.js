@@ -3,18 +3,16 @@ let rows, tickets;
 let chosen = isRevisited && stored("tickets");
 const countOf = ({ field }) =>
   field.type === "number" ? Number(field.value) || 0 : Number(field.checked || field.type === "hidden");
-const sumOf = (some) => some.reduce((sum, row) => sum + countOf(row) * (row.admits || 1), 0);
+const sumOf = (some) => some.reduce((sum, row) => sum + countOf(row) * row.admits, 0);
 
 // Other counters limit the `changed` one, and keep their values.
 function update(changed) {
   for (const row of rows.filter(({ field }) => field.type === "number")) {
-    const room = tickets.includes(row)
-      ? Math.floor((settings.most - sumOf(tickets)) / (row.admits || 1)) + countOf(row)
-      : sumOf(
-        tickets.filter(({ key, admits }) =>
-          admits && (!row.goesWith || row.goesWith.split(" ").includes(key))
-        ),
-      );
+    const room = !row.admits
+      ? row.most
+      : tickets.includes(row)
+      ? Math.floor((settings.most - sumOf(tickets)) / row.admits) + countOf(row)
+      : sumOf(tickets.filter(({ key }) => !row.goesWith || row.goesWith.split(" ").includes(key)));
     row.field.max = Math.max(0, Math.min(row.most, row === changed ? room : Math.max(room, countOf(row))));
     if (countOf(row) > Number(row.field.max)) row.field.value = row.field.max;
     row.field.parentElement.dispatchEvent(new Event("input", { bubbles: true })); // for the kit's buttons

@@ -78,7 +78,7 @@ BEGIN
                     AND o.hold_deadline_ms = excluded.hold_deadline_ms
                 THEN o.hold_ends_ms ELSE excluded.hold_ends_ms END,
             exclusive = CASE WHEN o.person = excluded.person AND o.status <> 'unverified'
-                THEN o.exclusive & 1::smallint ELSE excluded.exclusive END,
+                THEN o.exclusive & excluded.exclusive ELSE excluded.exclusive END,
             snapshot = excluded.snapshot, arrival = excluded.arrival
         WHERE o.event = excluded.event
             AND (o.arrival = excluded.arrival OR o.status IN ('applied', 'declined', 'unverified', 'entered'));
