@@ -83,6 +83,7 @@ class Since:
     SLOT_FILTER: Final = 13  # messages and bulk actions can select people by time slot
     TABLES: Final = 13  # seating plans can have tables
     CODES_SKIP_GROUPS: Final = 14
+    CATEGORY_LISTS: Final = 14  # messages and bulk actions can select several ticket types
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.event import EventSpec, TicketType
 from veltrix.domain.events.programme import split_ticket_kind_key
-from veltrix.domain.slots.timetable import Slot, find_slot
+from veltrix.domain.naming import ticket_title
+from veltrix.domain.slots.timetable import Slot, find_slot, item_slots
 from veltrix.formatting.formatter import Formatter
 
 
@@ -33,24 +34,22 @@ def slots_label(spec: EventSpec, keys: Iterable[str], fmt: Formatter) -> str:
     return fmt.comma.join(slot_label(spec, slot, fmt) for slot in slots if slot)
 
 
-def ticket_kind_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> str:
-    """Return the label for a `Ticket.kind`, which combines a ticket type key and an optional slot key.
+def addon_row_labels(spec: EventSpec, addon: TicketType, fmt: Formatter) -> dict[str, str]:
+    """Label each slot row of an add-on as if the row were one long slot, by the row's key."""
+    labels = {}
+    for item in spec.programme:
+        if item.slots and addon.addon_to is not None and addon.key in item.slots.categories:
+            slots = item_slots(spec, item)
+            labels[item.slots.key] = slot_label(spec, slots[0]._replace(ends_ms=slots[-1].ends_ms), fmt)
+    return labels
 
-    An add-on in a slot is named after the slot's programme item. A ticket is named after its type, plus the
-    programme item if the type offers several.
-    """
+
+def ticket_kind_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> str:
+    """Label a `Ticket.kind` with its title and, if it has a slot, its time and place."""
     key, slot_key = split_ticket_kind_key(kind)
     ticket_type = spec.ticket_type(key)
     slot = find_slot(spec, slot_key)
     if ticket_type is None:
         return key
-    title = (slot.title if slot and ticket_type.addon_to is not None else ticket_type.title).best(
-        locale or fmt.language
-    )
-    if slot is None:
-        return title
-    if ticket_type.addon_to is None and any(
-        item.title != slot.title for item in spec.programme if item.slots and key in item.slots.categories
-    ):
-        title += f" · {slot.title.best(locale or fmt.language)}"
-    return slot_label(spec, slot, fmt, title)
+    title = ticket_title(spec, ticket_type, slot, locale or fmt.language)
+    return slot_label(spec, slot, fmt, title) if slot else title

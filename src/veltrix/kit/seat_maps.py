@@ -7,9 +7,11 @@ seats. In field and CSS names, `spot` means a seat.
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
-from collections.abc import Sequence, Set
+from collections.abc import Iterable, Sequence, Set
 from functools import cached_property, lru_cache
+from itertools import groupby
 from typing import Final, NamedTuple
 
 from markupsafe import Markup
@@ -19,7 +21,11 @@ from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall, Row, SeatKind
 from veltrix.formatting.seat_labels import reserved_seats_label, row_label
 from veltrix.kit.markup import attributes
 
-_FIRST_ROW_Y: Final = 50
+_STAGE_HEIGHT: Final = 40
+_PITCH: Final = 20
+"""The distance between neighbouring seats, and between rows, in SVG units."""
+_LETTER_WIDTH: Final = 6
+_ROW_NAME_X: Final = 14
 _AREA_COLOUR_COUNT: Final = 6
 
 
@@ -32,27 +38,74 @@ def area_class(hall: Hall, pool: str) -> str:
     return f"price-area-{pools.index(pool) % _AREA_COLOUR_COUNT}"
 
 
+class PlacedRow(NamedTuple):
+    """A row or table in a drawing. `x` and `y` are the centre of its name."""
+
+    row: Row
+    x: int
+    y: int
+    table_radius: int = 0
+
+
 class Drawing:
-    """The layout of some rows of a hall, centred below the stage.
+    """The layout of some rows of a hall, centred below the stage. Tables are round and stand in a grid."""
 
-    `rows` pairs each row with its y coordinate.
-    """
-
-    pitch: Final = 20
-    """The distance between neighbouring seats, and between rows, in SVG units."""
+    pitch: Final = _PITCH
 
     def __init__(self, hall: Hall, rows: Sequence[Row]) -> None:
         self.hall = hall
+        self.rows: list[PlacedRow] = []
+        self.centres: dict[str, tuple[int, int]] = {}
+        """The coordinates of each seat, by its key."""
+        tables = [row for row in rows if row.is_table]
+        table_pitch = 2 * (max(map(_seat_ring_radius, tables), default=0) + _PITCH)
         # The drawing has room for at least 12 seats, plus margins that together are as wide as 3 seats.
-        self.width = (max(12, *(len(row.cells) for row in rows)) + 3) * self.pitch
-        self.height = _FIRST_ROW_Y + len(rows) * self.pitch
-        self.rows = [(row, _FIRST_ROW_Y + index * self.pitch) for index, row in enumerate(rows)]
+        rows_width = (max([12, *(len(row.cells) for row in rows if not row.is_table)]) + 3) * _PITCH
+        self.width = max(rows_width, math.isqrt(len(tables)) * table_pitch)
+        self.height = _STAGE_HEIGHT
+        for are_tables, neighbours in groupby(rows, lambda row: row.is_table):
+            if are_tables:
+                self._add_tables(list(neighbours), table_pitch)
+            else:
+                self._add_rows(neighbours)
+        self.height += _PITCH // 2
         pools = {seat.pool for row in rows for seat in row.cells if seat}
         self.areas = {pool: area_class(hall, pool) for pool in pools}
 
-    def x(self, row: Row, position: int) -> int:
-        """Return the x coordinate of a seat's centre. `position` counts from 0, and the row is centred."""
-        return (self.width + (2 * position + 1 - len(row.cells)) * self.pitch) // 2
+    def _add_rows(self, rows: Iterable[Row]) -> None:
+        for row in rows:
+            y = self.height + _PITCH // 2
+            self.rows.append(PlacedRow(row, _ROW_NAME_X, y))
+            for position, seat in enumerate(row.cells):
+                if seat:
+                    self.centres[seat.key] = self._centred_x(position, len(row.cells), _PITCH), y
+            self.height += _PITCH
+
+    def _add_tables(self, tables: Sequence[Row], table_pitch: int) -> None:
+        columns = self.width // table_pitch
+        for start in range(0, len(tables), columns):
+            line = tables[start : start + columns]
+            for column, table in enumerate(line):
+                self._add_table(
+                    table, self._centred_x(column, len(line), table_pitch), self.height + table_pitch // 2
+                )
+            self.height += table_pitch
+
+    def _add_table(self, table: Row, x: int, y: int) -> None:
+        """Place the seats clockwise, beginning at the side of the stage."""
+        radius = _seat_ring_radius(table)
+        self.rows.append(PlacedRow(table, x, y, radius - _PITCH // 2))
+        for position, seat in enumerate(table.cells):
+            if seat:
+                angle = math.tau * position / len(table.cells)
+                self.centres[seat.key] = (
+                    x + round(radius * math.sin(angle)),
+                    y - round(radius * math.cos(angle)),
+                )
+
+    def _centred_x(self, position: int, count: int, pitch: int) -> int:
+        """Return the x coordinate of one of `count` items in a centred line. `position` counts from 0."""
+        return (self.width + (2 * position + 1 - count) * pitch) // 2
 
     @cached_property
     def dots(self) -> dict[str, str]:
@@ -60,12 +113,9 @@ class Drawing:
 
         A segment is a line of length zero (`h0`), which its line caps turn into a dot.
         """
-        dots: dict[str, str] = {}
-        for row, y in self.rows:
-            dots |= {
-                seat.key: f"M{self.x(row, position)} {y}h0" for position, seat in enumerate(row.cells) if seat
-            }
-            for space, companion in row.companions().items():
+        dots = {key: f"M{x} {y}h0" for key, (x, y) in self.centres.items()}
+        for placed in self.rows:
+            for space, companion in placed.row.companions().items():
                 dots[space.key] += dots.pop(companion.key)
         return dots
 
@@ -73,9 +123,11 @@ class Drawing:
         """Return the HTML `<option>` for the seat with this key."""
         seat = self.hall.seats[key]
         companion = self.hall.companion_of(seat)
+        row_index, position = self.hall.positions[key]
         details = attributes(
             value=key,
             data_point=self.dots.get(key),
+            data_chair=position + 1 if self.hall.rows[row_index].is_table else None,
             data_wheelchair=seat.kind is SeatKind.WHEELCHAIR,
             selected=selected,
         )
@@ -141,6 +193,12 @@ class SeatMap:
         options = options | {current_seat: self.drawing.option(current_seat, self._language, selected=True)}
         offered = [html for key, html in options.items() if key not in taken or key == current_seat]
         return Markup("".join(offered))  # noqa: S704 - each option is escaped
+
+
+def _seat_ring_radius(table: Row) -> int:
+    """Return the distance of a table's seats from its centre, with room for all seats and for the name."""
+    for_seats = math.ceil(len(table.cells) * _PITCH / math.tau)
+    return max(for_seats, (max(4, len(table.name)) * _LETTER_WIDTH + _PITCH) // 2)
 
 
 @lru_cache(maxsize=limits.HALLS_CACHED)

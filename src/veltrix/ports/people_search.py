@@ -153,6 +153,8 @@ class Counts:
     tickets: Standing
     answers: dict[str, Answered]
     complete: bool = True
+    row_sales: dict[str, dict[str, Sales]] = field(default_factory=dict)
+    """The sales by category and by the slot row of an add-on. Everything else has an empty row key."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,7 +83,7 @@ class Filter:
     """The keyed hash of an attendee's own address."""
     payments: frozenset[PaymentState] | None = None
     category: str | None = None
-    """A ticket type of which the registration has an active ticket. `addon` works the same way."""
+    """Comma-separated ticket types, of one of which the registration has an active ticket."""
     waiting_addons: bool = False
     """Whether to select only registrations that have a seat and are waitlisted for an add-on."""
     addon: str | None = None
@@ -106,7 +106,9 @@ class Filter:
             and (self.payments is None or not self.payments.isdisjoint(registration.payment_states()))
             and (
                 self.category is None
-                or self.category in [ticket.category for ticket in registration.active_tickets()]
+                or any(
+                    ticket.category in self.category.split(",") for ticket in registration.active_tickets()
+                )
             )
             and (
                 self.addon is None

@@ -186,7 +186,7 @@ def _sheets(report: Report, event: Event, language: str) -> Iterator[xlsx_export
             ticket.amount_minor,
             ticket.tax_minor,
         ]
-        for ticket in report.tickets
+        for ticket in report.products
     ]
     yield sheet(
         "tickets",

@@ -26,6 +26,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot
+from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.orders.registration import (
     SEATED,
     AddOnStatus,
@@ -83,8 +84,8 @@ class ReportTotals:
     """The counts of one event. To update a registration, subtract its old state and add its new one."""
 
     def __init__(self) -> None:
-        # Maps (quarter hour, ticket type, is admission) to [seated, unpaid, waiting, cancelled, amount].
-        self._sales: dict[tuple[int, str, bool], list[int]] = {}
+        # Maps (quarter hour, ticket type, an add-on's slot row, is admission) to a sales row.
+        self._sales: dict[tuple[int, str, str, bool], list[int]] = {}
         self._answers: defaultdict[_AnswerGroup, dict[AnswerPair, int]] = defaultdict(dict)
 
     def add(self, registration: Registration, report_answers: ReportAnswers, times: int = 1) -> None:
@@ -99,7 +100,8 @@ class ReportTotals:
             if state is None:
                 continue
             is_admission = item.admits  # whether it admits a person, unlike an add-on
-            sales_row = self._sales.setdefault((quarter, item.category, is_admission), [0] * 5)
+            slot_row = row_key_of(item.slot) if item.slot and item.addon else ""
+            sales_row = self._sales.setdefault((quarter, item.category, slot_row, is_admission), [0] * 5)
             sales_row[state] += times
             if state == _SEATED:
                 sales_row[_UNPAID] += times * unpaid
@@ -136,10 +138,12 @@ class ReportTotals:
         zone = ZoneInfo(query.time_zone)
         sales_by_type = dict[str, Sales]()
         sales_by_day = dict[str, Sales]()
-        for (quarter, category, is_admission), sales_row in sorted(self._sales.items()):
+        sales_by_row = dict[str, dict[str, Sales]]()
+        for (quarter, category, slot_row, is_admission), sales_row in sorted(self._sales.items()):
             if not any(sales_row):
                 continue
             _add_sales(sales_by_type.setdefault(category, Sales()), sales_row)
+            _add_sales(sales_by_row.setdefault(category, {}).setdefault(slot_row, Sales()), sales_row)
             if query.category in (_ANY, category):
                 day = datetime.fromtimestamp(quarter * _QUARTER_HOUR_S, zone).date().isoformat()
                 # In the totals of all types, add-ons contribute their amount but do not count as tickets.
@@ -161,7 +165,9 @@ class ReportTotals:
                     head_count.places += count
                     head_count.unpaid += count * group.unpaid
         top_answers = {question: _top_answers(values) for question, values in answers.items()}
-        return Counts(sales_by_type, sales_by_day, totals[False], totals[True], top_answers)
+        return Counts(
+            sales_by_type, sales_by_day, totals[False], totals[True], top_answers, row_sales=sales_by_row
+        )
 
 
 def report_answers_of(registration: Registration, data: PersonalData) -> ReportAnswers:

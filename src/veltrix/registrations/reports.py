@@ -12,8 +12,10 @@ from typing import Final
 
 import msgspec
 
-from veltrix.domain.events.event import Event, Question, QuestionKind, QuestionScope, TicketType
+from veltrix.domain.events.event import Event, EventSpec, Question, QuestionKind, QuestionScope, TicketType
 from veltrix.domain.money.invoicing import part_prices
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.slot_labels import addon_row_labels
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import Answered, Counts, PeopleSearch, ReportQuery, Sales, Standing
 from veltrix.schemas.answer_labels import labels_for_answers
@@ -27,6 +29,7 @@ CATEGORY_PARAM: Final = QueryParam(
     "category", "Count only the answers of people with this ticket or add-on.", {"type": "string"}
 )
 _ZERO_COUNTS: Final = Standing()
+_SUMMED_FIELDS: Final = ("places", "unpaid", "waiting", "returned", "amount_minor", "tax_minor")
 
 
 class People(msgspec.Struct):
@@ -94,6 +97,7 @@ class Report(msgspec.Struct):
     tickets: list[TicketSales]
     days: list[DaySales]
     questions: list[QuestionTotals]
+    products: list[TicketSales]
 
 
 class ReportOperations:
@@ -130,7 +134,9 @@ class ReportOperations:
             currency=event.spec.categories[0].currency,
             category=ticket_type_filter or None,
             tickets=[
-                _sales_of(ticket_type, counts.sales.get(ticket_type.key, Sales()), language)
+                _sales_of(
+                    ticket_type, counts.sales.get(ticket_type.key, Sales()), ticket_type.title.best(language)
+                )
                 for ticket_type in event.spec.categories
             ],
             days=[
@@ -141,6 +147,7 @@ class ReportOperations:
                 _question_totals(question, event, counts, ticket_type_filter, language)
                 for question in event.spec.form.questions
             ],
+            products=_product_sales(event.spec, counts, language),
         )
 
 
@@ -159,11 +166,35 @@ def _tax_of(ticket_type: TicketType, amount_minor: int) -> int:
     return sum(taxes) + included_tax(amount_minor - sum(parts), ticket_type.tax_bp)
 
 
-def _sales_of(ticket_type: TicketType, sales: Sales, language: str) -> TicketSales:
+def _product_sales(spec: EventSpec, counts: Counts, language: str) -> list[TicketSales]:
+    """Return a line for each workshop, and one line for all price steps that share a name."""
+    fmt = Formatter(language, spec.starts_ms())
+    lines: dict[tuple[str, str], TicketSales] = {}
+    for ticket_type in spec.categories:
+        row_labels = addon_row_labels(spec, ticket_type, fmt)
+        sales_by_row = {row: Sales() for row in row_labels or [""]} | counts.row_sales.get(
+            ticket_type.key, {}
+        )
+        for row, sales in sales_by_row.items():
+            line = _sales_of(ticket_type, sales, row_labels.get(row, ticket_type.title.best(language)))
+            total = lines.setdefault((_earliest_step(spec, ticket_type), line.label), line)
+            for name in _SUMMED_FIELDS if total is not line else ():
+                setattr(total, name, getattr(total, name) + getattr(line, name))
+    return list(lines.values())
+
+
+def _earliest_step(spec: EventSpec, step: TicketType) -> str:
+    """Return the key of the first price step, even if buyers need a code for it."""
+    for _ in spec.categories:  # bounds a cycle
+        step = spec.ticket_type(step.after or "") or step
+    return step.key
+
+
+def _sales_of(ticket_type: TicketType, sales: Sales, label: str) -> TicketSales:
     return TicketSales(
         *_head_counts(sales),
         ticket_type.key,
-        ticket_type.title.best(language),
+        label,
         sales.returned,
         sales.amount_minor,
         _tax_of(ticket_type, sales.amount_minor),

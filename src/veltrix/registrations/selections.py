@@ -49,7 +49,9 @@ FILTER_PARAMS: Final = (
     _enum_list_param("status", "Only these statuses", VISIBLE_STATUSES),
     _enum_list_param("payment", "Only these states of payment", tuple(PaymentState)),
     QueryParam(
-        "category", "Only registrations with a ticket or add-on of this category.", {"type": "string"}
+        "category",
+        "Only registrations with a ticket or add-on of one of these comma-separated categories.",
+        {"type": "string"},
     ),
     QueryParam(
         "addon", "Only registrations with this add-on, also together with `category`.", {"type": "string"}
@@ -190,7 +192,8 @@ def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:
         "checked_in": ["true", "false"],
     }
     for name, values in allowed.items():
-        if name in parameters and parameters[name] not in values:
+        given = parameters.get(name, "")
+        if name in parameters and not set(given.split(",") if name == "category" else [given]) <= set(values):
             raise invalid_query(name, "wrong_value", expected=", ".join(values))
     return Filter(
         event.id,

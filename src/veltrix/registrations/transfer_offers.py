@@ -24,10 +24,12 @@ from veltrix.commands.holder_versions import following_holder
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.naming import ticket_title
 from veltrix.domain.orders.holder_versions import version_before
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.transfers import may_transfer
+from veltrix.domain.slots.timetable import find_slot
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -240,7 +242,8 @@ class TransferOfferOperations:
         for candidate in registration.active_tickets():
             if candidate is ticket or (candidate.addon and candidate.addon.ticket == ticket.number):
                 ticket_type = spec.ticket_type(candidate.category)
-                title = candidate.category if ticket_type is None else ticket_type.title.best(language)
+                slot = find_slot(spec, candidate.slot)
+                title = ticket_title(spec, ticket_type, slot, language) if ticket_type else candidate.category
                 offered_tickets.append(
                     OfferedSeat(candidate.category, title, Price(candidate.price_minor, candidate.currency))
                 )

@@ -9,6 +9,7 @@ import pytest
 from tests.support.browser import browser
 from tests.support.console.in_browser import check_page, served_console
 from tests.support.seats import THEATRE, party
+from tests.support.site.purchases import BALL
 
 CHOSEN_SEATS = "[...document.querySelectorAll('[data-spot]')].map((list) => list.value)"
 
@@ -60,6 +61,21 @@ async def test_seats_are_chosen_and_changed_on_a_phone(tab):
         )
         await tab.leave("document.getElementById('order').click()")
         assert "Row C, seats 7, 8" in await tab.run("document.body.innerText")
+
+
+async def test_groups_move_from_table_to_table(tab):
+    async with served_console() as (platform, url, _):
+        event = await platform.open_event(**BALL, choose_spots=True)
+        await tab.emulate(width=320, dark=False, language="en")
+        for count in (2, 1):
+            await tab.open(f"{url}/e/{event}?n.table={count}")
+            await tab.follow("Choose seats")
+            await tap_back_corner(tab)
+            tables = {seat.split("/")[1] for seat in await tab.run(CHOSEN_SEATS)}
+            assert "#20" in tables
+            assert len(tables) == count
+        await tab.click("Further left")
+        assert "Table 19, seats 1\N{EN DASH}8" in await tab.run("document.body.innerText")
 
 
 async def test_party_is_seated_next_to_its_wheelchair_space(tab):

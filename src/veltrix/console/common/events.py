@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
 from veltrix.console.common.pages import Visitor
+from veltrix.console.common.ticket_types import ticket_types
 from veltrix.domain.events.event import Text
 from veltrix.domain.events.questions import YES_OR_NO
 from veltrix.domain.rescheduling import has_just_ended
@@ -20,10 +21,12 @@ from veltrix.events.operations import has_ended_finally
 from veltrix.payments.online.accounts import AccountOut
 from veltrix.registrations.lists import RegistrationPage
 from veltrix.registrations.summaries import EventSummary
-from veltrix.schemas.events import EventOut, QuestionOut
+from veltrix.schemas.events import CategoryOut, EventOut, QuestionOut
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.schemas.registration_responses import RegistrationOut
 from veltrix.web.problems import Problem
+
+_LISTED_TITLES_MAX: Final = 4
 
 
 async def read_event(visitor: Visitor) -> EventOut:
@@ -62,16 +65,41 @@ def text_of(text: TextOut, visitor: Visitor) -> str:
 
 
 def ticket_type_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
-    """Return ticket type names by key, adding the price to names that are not unique."""
-    ticket_types = event.categories
-    names = {ticket_type.key: text_of(ticket_type.title, visitor) for ticket_type in ticket_types}
-    name_counts = Counter(names.values())
-    for ticket_type in ticket_types:
-        if name_counts[names[ticket_type.key]] > 1:
-            names[ticket_type.key] += (
-                f" ({visitor.fmt.money(ticket_type.price.amount_minor, ticket_type.price.currency)})"
+    """Return names by category key. The price is added if different ticket types have the same name."""
+    return _distinct_titles(visitor, event, [ticket_type.keys for ticket_type in ticket_types(event)])
+
+
+def ticket_type_filters(visitor: Visitor, event: EventOut) -> dict[str, str]:
+    """Return names by the value of the filter `category` that selects all price steps with that name."""
+    keys_by_title: dict[str, list[str]] = {}
+    for key, title in ticket_type_titles(visitor, event).items():
+        keys_by_title.setdefault(title, []).append(key)
+    return {",".join(keys): title for title, keys in keys_by_title.items()}
+
+
+def price_step_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
+    """Return names that also tell the price steps of one ticket type apart, for choosing a single step."""
+    return _distinct_titles(visitor, event, [[category.key] for category in event.categories])
+
+
+def _distinct_titles(visitor: Visitor, event: EventOut, key_groups: list[list[str]]) -> dict[str, str]:
+    titles = {category.key: _category_title(visitor, event, category) for category in event.categories}
+    counts = Counter(title for keys in key_groups for title in {titles[key] for key in keys})
+    for category in event.categories:
+        if counts[titles[category.key]] > 1:
+            titles[category.key] += (
+                f" ({visitor.fmt.money(category.price.amount_minor, category.price.currency)})"
             )
-    return names
+    return titles
+
+
+def _category_title(visitor: Visitor, event: EventOut, category: CategoryOut) -> str:
+    """An extra with time slots is named after its programme items, as on tickets."""
+    items = [item for item in event.programme if item.slots and category.key in item.slots.categories]
+    if category.addon_to is None or not items:
+        return text_of(category.title, visitor)
+    names = [*dict.fromkeys(text_of(item.title, visitor) for item in items)]
+    return ", ".join(names if len(names) <= _LISTED_TITLES_MAX else [*names[:_LISTED_TITLES_MAX], "…"])
 
 
 def localize_text(text: dict[str, Any], visitor: Visitor) -> str:

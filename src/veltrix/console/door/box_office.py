@@ -27,12 +27,12 @@ from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.schedule import scheduled_for
-from veltrix.domain.slots.timetable import find_slot
 from veltrix.door.sale_schemas import DoorRefundOut, DoorSaleOut, DoorSummaryOut
 from veltrix.door.sales import offered_sources
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.schedules import list_days
 from veltrix.formatting.seat_labels import reserved_seats_label
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.kit.seat_maps import SeatMap
 from veltrix.ports.queries import Queries
 from veltrix.series.records import Occurrence
@@ -272,7 +272,8 @@ class BoxOfficePages:
             tendered=_likely_tendered(sale.paid_minor, sale.currency),
             by_phone=await self._online_sales.accepts_real_payments(event),
             qr_code=partial(self._links.ticket_qr_code, event.id),
-            find_slot=partial(find_slot, event.spec),
+            items=registration.active_tickets() if registration else (),
+            ticket_kind_label=ticket_kind_label,
             scheduled_for=lambda seat: (
                 scheduled_for(registration, event.spec, [seat]) if registration else event.spec
             ),

@@ -196,7 +196,9 @@ class HelperPages:
         if helper is None:
             return no_access_page(self.console, request)
         settings = await self._settings(helper, request)
-        words = texts(self.console.language(request), "console")["doors"]
+        language = self.console.language(request)
+        seat_words = {key: texts(language, "formats")[key] for key in ("row_seats", "table_seats")}
+        words = {**texts(language, "console")["doors"], **seat_words}
         settings_json = msgspec.json.encode(settings | {"texts": words})
         return self.console.render(
             request,
@@ -404,6 +406,7 @@ class HelperPages:
             "categories": {
                 ticket_type.key: ticket_type.title.best(language) for ticket_type in spec.categories
             },
+            "group_sizes": {group.key: group.admits for group in spec.categories if group.admits > 1},
             "lists": lists,
             # Whether the helper can check people in without choosing a list.
             "has_entrance": not (spec.days or spec.check_in_lists) and helper.may_use(None),

@@ -18,7 +18,7 @@ from veltrix.console.common.event_days import split_into_days
 from veltrix.console.common.events import read_event, text_of, ticket_type_titles
 from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.common.ticket_types import is_over
+from veltrix.console.common.ticket_types import is_over, ticket_types
 from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
 from veltrix.console.door.scans import RESULT_BY_PROBLEM_CODE, scan_result
@@ -242,6 +242,7 @@ def _render(
         event=event,
         back=f"/console/events/{event.id}/door",
         titles=ticket_type_titles(visitor, event),
+        ticket_types=ticket_types(event),
         lists=_list_titles(visitor, event),
         **values,
     )
@@ -303,7 +304,7 @@ def _describe_list_rules(visitor: Visitor, event: EventOut, check_in_list: Check
     fmt = visitor.fmt
     zone = event.time_zone
     titles = ticket_type_titles(visitor, event) if check_in_list.categories else {}
-    yield ", ".join(titles[key] for key in check_in_list.categories) or words["everybody"]
+    yield ", ".join(dict.fromkeys(titles[key] for key in check_in_list.categories)) or words["everybody"]
     yield words["often"].format(count=check_in_list.times) if check_in_list.times else words["any_times"]
     if check_in_list.opens_at:
         yield words["from"].format(time=fmt.when(check_in_list.opens_at, zone, short=True))
@@ -324,7 +325,10 @@ def _changed_lists(event: EventOut, fields: Fields) -> list[Any]:
         ),
         "title": title,
         "categories": [
-            ticket_type.key for ticket_type in event.categories if fields.get(f"for.{ticket_type.key}")
+            key
+            for ticket_type in ticket_types(event)
+            if fields.get(f"for.{ticket_type.key}")
+            for key in ticket_type.keys
         ],
         "times": parse_count(times) if times else 1,
         "opens_at": typed_instant(fields.get("opens", ""), event.time_zone),

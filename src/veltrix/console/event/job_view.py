@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.console.common.events import ticket_type_titles
+from veltrix.console.common.events import price_step_titles
 from veltrix.console.common.pages import Visitor
 from veltrix.console.people.applications import read_seats, seats_left
 from veltrix.kit.parts import Badge, Tone
@@ -85,7 +85,7 @@ def job_title(visitor: Visitor, event: EventOut, job: JobOut) -> str:
     text = visitor.text
     name = text["bulk"].get(params.get("action")) or text["jobs"]["kinds"].get(job.kind, job.kind)
     ticket_type = (
-        ticket_type_titles(visitor, event).get(params.get("category", "")) if "action" in params else ""
+        price_step_titles(visitor, event).get(params.get("category", "")) if "action" in params else ""
     )
     percent = params.get("percent") and f"{params['percent']}\N{NO-BREAK SPACE}%"
     return " · ".join(filter(None, (name, params.get("tag") or percent or ticket_type)))

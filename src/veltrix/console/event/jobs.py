@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from veltrix.console.common.events import read_event, takes_applications, ticket_type_titles
+from veltrix.console.common.events import price_step_titles, read_event, takes_applications
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -75,7 +75,7 @@ class JobPages:
         selection = selection_of(visitor)
         if fields.get("action") == "end_tickets":
             return visitor.page(
-                "choose_ticket_type.html", event=event, titles=ticket_type_titles(visitor, event)
+                "choose_ticket_type.html", event=event, titles=price_step_titles(visitor, event)
             )
         offered = sorted(Action, key=lambda action: action is Action.CANCEL)  # the dangerous one last
         hidden_actions = (
@@ -139,7 +139,7 @@ class JobPages:
         if job.event not in (None, event.id):
             raise Problem("unknown_job")
         view = await job_view(visitor, event, job)
-        titles = ticket_type_titles(visitor, event)
+        titles = price_step_titles(visitor, event)
         format_imported_amount = partial(amount_paid_elsewhere, visitor, event)
         return visitor.page(
             "job.html", event=event, job=job, view=view, titles=titles, listed_amount=format_imported_amount

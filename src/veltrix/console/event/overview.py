@@ -32,7 +32,7 @@ from veltrix.console.common.pages import (
     on_problem,
 )
 from veltrix.console.common.sale_status import Occupancy, occupancy_of
-from veltrix.console.common.ticket_types import SteppedTicketType, is_over, seat_limit, ticket_types
+from veltrix.console.common.ticket_types import is_over, seat_limit, ticket_types
 from veltrix.console.event.checklist import checklist_of
 from veltrix.console.event.comparable_events import comparable_events
 from veltrix.console.event.draw import draw_card
@@ -62,7 +62,6 @@ _COMPARISON_COOKIE: Final = "veltrix_beside"
 _NO_COMPARISON: Final = "none"
 _COMPARISON_COOKIE_S: Final = 365 * 86_400
 _HOURS_PER_DAY: Final = 24
-_LISTED_TITLES_MAX: Final = 4
 _Result = TypeVar("_Result")
 _ANSWERS_TIMEOUT_S: Final = 0.1
 _SUMMARY_TIMEOUT_S: Final = 0.7
@@ -72,11 +71,7 @@ class SalesRow(NamedTuple):
     """The sales of one ticket type."""
 
     category: str
-    """The ticket type's key, to filter the People tab.
-
-    Empty if the price rises in steps (early bird, then regular), because each step has its own key and the
-    filter takes only one.
-    """
+    """The comma-separated keys of the price steps, to filter the People tab."""
     title: str
     price: str
     taken: int
@@ -244,13 +239,12 @@ def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list
         prices = (ticket_type.price for ticket_type in event.categories if ticket_type.key in sold_step_keys)
         price = " / ".join(visitor.fmt.price(step.amount_minor, step.currency) for step in prices)
         limit = 0 if event.status == "cancelled" else seat_limit(event, stepped_type, stepped_types)
-        title = _programme_titles(visitor, event, stepped_type) or titles[stepped_type.key]
         # The totals count seats, but the row counts tickets: 8 seats are 2 group tickets for four.
         taken, waiting, limit = (seats // stepped_type.seat_count for seats in (taken, waiting, limit))
         sales_rows.append(
             SalesRow(
-                category="" if stepped_type.steps else stepped_type.key,
-                title=title,
+                category=",".join(stepped_type.keys),
+                title=titles[stepped_type.key],
                 price=price,
                 taken=taken,
                 waiting=waiting,
@@ -258,15 +252,6 @@ def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list
             )
         )
     return sales_rows
-
-
-def _programme_titles(visitor: Visitor, event: EventOut, ticket: SteppedTicketType) -> str:
-    """Return the programme item names of an extra with time slots, as printed on tickets."""
-    if not ticket.is_extra:
-        return ""
-    items = (item for item in event.programme if item.slots and ticket.key in item.slots.categories)
-    names = [*dict.fromkeys(text_of(item.title, visitor) for item in items)]
-    return ", ".join(names if len(names) <= _LISTED_TITLES_MAX else [*names[:_LISTED_TITLES_MAX], "…"])
 
 
 def _waiting(event: EventOut, totals: EventSummary) -> int:

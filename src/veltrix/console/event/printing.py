@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from veltrix.console.common.events import read_event, text_of, ticket_type_titles
+from veltrix.console.common.events import read_event, text_of, ticket_type_filters, ticket_type_titles
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -20,6 +20,7 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
+from veltrix.console.common.ticket_types import ticket_types
 from veltrix.console.people.selection import default_selection, describe_selection, selection_of
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
@@ -154,6 +155,14 @@ class PrintPages:
                 for key, title in ticket_type_titles(visitor, event).items()
                 if key in _ticket_type_keys(event)
             ],
+            filters=[
+                (keys, title)
+                for keys, title in ticket_type_filters(visitor, event).items()
+                if any(
+                    category.is_for_people and category.key in keys.split(",")
+                    for category in event.categories
+                )
+            ],
             questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
             group=selection,
             group_text=await describe_selection(visitor, event, selection)
@@ -224,8 +233,9 @@ def _parse_design(visitor: Visitor, event: EventOut, kind: str, fields: Fields) 
         custom_size = f"{fields.get('width', '').strip()}x{fields.get('height', '').strip()}"
         design_values["labels"] = custom_size if labels == _CUSTOM_SIZE else labels
         design_values["colours"] = {
-            key: fields[f"{_COLOUR_FIELD_PREFIX}{key}"].lower()
-            for key in _ticket_type_keys(event)
+            step: fields[f"{_COLOUR_FIELD_PREFIX}{key}"].lower()
+            for key, steps in _ticket_type_keys(event).items()
+            for step in steps
             if fields.get("coloured") and fields.get(f"{_COLOUR_FIELD_PREFIX}{key}")
         }
     return design_values
@@ -236,9 +246,9 @@ def _kind(parameters: Fields) -> str:
     return kind if kind in _FILE_BY_KIND else "badges"
 
 
-def _ticket_type_keys(event: EventOut) -> list[str]:
-    """Return the keys of the ticket types that admit people."""
-    return [ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people]
+def _ticket_type_keys(event: EventOut) -> dict[str, list[str]]:
+    """Map the key of each ticket type that admits people to the keys of its price steps."""
+    return {stepped.key: stepped.keys for stepped in ticket_types(event) if stepped.last.is_for_people}
 
 
 async def _design(visitor: Visitor) -> PrintDesign:

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from typing import Final, Literal
 from urllib.parse import urlencode
 
-from veltrix.console.common.events import ticket_type_titles
 from veltrix.console.common.pages import Visitor
 from veltrix.console.common.sale_status import occupancy_of
+from veltrix.console.common.ticket_names import TicketNames
 from veltrix.console.common.ticket_types import ticket_types
 from veltrix.console.people.answers_view import QuestionAnswerPairs, answers_of
 from veltrix.domain.events.event import WaitlistMode
@@ -108,10 +108,8 @@ def _application(
     visitor: Visitor, event: EventOut, seats: Seats, registration: RegistrationOut
 ) -> Application:
     contact = registration.contact
-    titles = ticket_type_titles(visitor, event)
     active = [ticket for ticket in registration.seats if ticket.status != "cancelled"]
-    counts = Counter(titles.get(ticket.category, ticket.category) for ticket in active)
-    tickets = " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())
+    tickets = TicketNames(visitor, event).summary(active)
     answers_by_ticket = answers_of(visitor, event, registration)
     answers = list(answers_by_ticket[0])  # key 0 holds the answers for the order as a whole
     for position, ticket in enumerate((ticket for ticket in active if not ticket.addon_to), 1):
@@ -124,7 +122,7 @@ def _application(
         registration,
         contact.name if contact else visitor.text["people"]["erased"],
         contact.email if contact else "",
-        tickets if len(active) > 1 or len(titles) > 1 else "",
+        tickets if len(active) > 1 or len(event.categories) > 1 else "",
         answers,
         outlook_of(event, seats, registration),
     )

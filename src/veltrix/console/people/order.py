@@ -78,8 +78,12 @@ class Order:
         ]
 
     def title_of(self, ticket: SeatOut) -> str:
-        """Return the names of the ticket's type, time slot and seat. An add-on with a slot omits its type."""
-        keys = ("" if ticket.slot and ticket.addon_to else ticket.category, ticket.slot, ticket.spot)
+        """Return the names of the ticket's type, time slot and seat.
+
+        The slot alone names an add-on, and the seat alone a further member of a group.
+        """
+        omits_type = (ticket.slot and ticket.addon_to) or (ticket.spot and ticket.part_of)
+        keys = ("" if omits_type else ticket.category, ticket.slot, ticket.spot)
         return " · ".join(self.titles.get(key, key) for key in keys if key)
 
     def seat_label(self, ticket: SeatOut) -> str:

@@ -15,7 +15,7 @@ from veltrix.console.common.events import (
     count_draw_tickets,
     read_event,
     takes_applications,
-    ticket_type_titles,
+    ticket_type_filters,
 )
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.people.person_rows import PersonRows
@@ -159,6 +159,16 @@ def _normalize_addon_filter(event: EventOut, selection: Fields) -> Fields:
     }
 
 
+def _best_sellers(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[tuple[str, int, Fields]]:
+    """Return the label, count and filter of the most sold ticket types, if the event has several."""
+    shortcuts = []
+    for keys, title in ticket_type_filters(visitor, event).items():
+        sold = sum(row.taken for row in totals.tickets if row.category in keys.split(","))
+        shortcuts.append((title, sold, {"status": "confirmed,held", "category": keys}))
+    shortcuts.sort(key=lambda shortcut: -shortcut[1])
+    return shortcuts[:_TICKETS_SHOWN] if len(shortcuts) > 1 else []
+
+
 def shortcuts_of(
     visitor: Visitor, event: EventOut, totals: EventSummary, selection: Fields | None
 ) -> Iterator[Link]:
@@ -167,12 +177,11 @@ def shortcuts_of(
     "Going", "everybody", the waitlist and ticket types count tickets, and the other filters count orders.
     `selection` is None on the page of applications and invitations, which shows the same links.
     """
-    words, titles = visitor.text["shortcuts"], ticket_type_titles(visitor, event)
+    words = visitor.text["shortcuts"]
     status_labels = visitor.text["person_status"]
     addon_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
     admission_totals = [total for total in totals.tickets if total.category not in addon_keys]
     orders_by_payment_state = totals.payments.registrations if totals.payments else {}
-    best_sellers = sorted(totals.tickets, key=lambda total: -total.taken) if len(totals.tickets) > 1 else []
     uses_guest_list = has_guest_list(event, totals) or bool(totals.registrations.get("declined"))
     ended_statuses = (*_ENDED_STATUSES, "declined") if uses_guest_list else _ENDED_STATUSES
     waitlisted_count = sum(total.waiting for total in admission_totals)
@@ -200,10 +209,7 @@ def shortcuts_of(
         (words["returned"], totals.returned_mails, {"mail": "returned"}),  # bounced mails
         (words["twice"], totals.registered_twice, {"twice": "true"}),
         (words["suspicious"], totals.suspicious_orders, {"suspicious": "true"}),
-        *(
-            (titles[total.category], total.taken, {"status": "confirmed,held", "category": total.category})
-            for total in best_sellers[:_TICKETS_SHOWN]
-        ),
+        *_best_sellers(visitor, event, totals),
         (
             words["not_going" if uses_guest_list else "ended"],
             sum(totals.registrations.get(name, 0) for name in ended_statuses),
@@ -218,4 +224,7 @@ def shortcuts_of(
         # The link to the default selection is shown even if its count is 0.
         if count or query == default_selection(event):
             current = _normalize_addon_filter(event, query) == selection
-            yield Link(f"{label} {visitor.fmt.count(count)}", f"{path}?{urlencode(query)}", current=current)
+            separator = " · " if label[-1:].isdigit() else " "  # as in "Table for 8"
+            yield Link(
+                f"{label}{separator}{visitor.fmt.count(count)}", f"{path}?{urlencode(query)}", current=current
+            )

@@ -7,13 +7,12 @@ and a ticket's `category` is its type.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.console.common.events import ticket_type_titles
 from veltrix.console.common.pages import Fields, Visitor
+from veltrix.console.common.ticket_names import TicketNames
 from veltrix.console.people.answers_view import unsent_refund_minor
 from veltrix.console.people.selection import ACTIVE
 from veltrix.formatting.name_matching import fold_name, matches_search
@@ -65,7 +64,7 @@ class PersonRows:
         self._visitor = visitor
         self._event = event
         self._filters = filters
-        self._titles = ticket_type_titles(visitor, event)
+        self._names = TicketNames(visitor, event)
 
     def for_order(self, order: RegistrationOut) -> list[PersonRow]:
         """Return the rows for the people in an order who match the filters."""
@@ -113,13 +112,13 @@ class PersonRows:
     def _is_selected(self, order: RegistrationOut, tickets: Sequence[SeatOut]) -> bool:
         """Return whether one person's tickets match the filters for ticket type, check-in and answer."""
         filters = self._filters
-        type_keys = {filters[name] for name in ("category", "addon") if name in filters}
+        wanted_types = [filters[name].split(",") for name in ("category", "addon") if name in filters]
         checked_in = str(any(ticket.checked_in_at for ticket in tickets)).lower()
         # The filter has the form "diet:vegan". An answer for the whole order applies to all its people.
         question, _, answer = filters.get("answer", "").partition(":")
         skips_answer_check = not question or question in (order.answers or {})
         return (
-            type_keys <= {ticket.category for ticket in tickets}
+            all(any(ticket.category in keys for ticket in tickets) for keys in wanted_types)
             and filters.get("checked_in", checked_in) == checked_in
             and (
                 skips_answer_check
@@ -128,10 +127,7 @@ class PersonRows:
         )
 
     def _describe_tickets(self, holder_tickets: Sequence[SeatOut]) -> str:
-        # Count a group ticket once: `part_of` links its members to the group's main ticket.
-        type_keys = {ticket.part_of or ticket.number: ticket.category for ticket in holder_tickets}
-        counts = Counter(self._titles.get(key, key) for key in type_keys.values())
-        parts = [f"{count} × {title}" if count > 1 else title for title, count in counts.items()]
+        parts = [self._names.summary(holder_tickets)]
         if seat_keys := [ticket.spot for ticket in holder_tickets if ticket.spot]:
             parts.append(reserved_seats_label(seat_keys, self._visitor.language))
         return " · ".join(parts)
@@ -176,9 +172,7 @@ class PersonRows:
             badges.append(Badge(words["unconfirmed"], "plain"))
         waiting = next((ticket for ticket in tickets if ticket.status == "waiting"), None)
         if waiting and status == "confirmed":
-            badges.append(
-                Badge(words["waits_for"].format(ticket=self._titles.get(waiting.category, "")), "plain")
-            )
+            badges.append(Badge(words["waits_for"].format(ticket=self._names.title(waiting)), "plain"))
         if any(ticket.checked_in_at for ticket in tickets):
             badges.append(Badge(self._visitor.text["person"]["checked_in"], "good"))
         return badges

@@ -6,7 +6,13 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.console.common.events import answer_labels, takes_applications, text_of, ticket_type_titles
+from veltrix.console.common.events import (
+    answer_labels,
+    price_step_titles,
+    takes_applications,
+    text_of,
+    ticket_type_filters,
+)
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.common.slot_rows import read_slot_rows
 from veltrix.domain import limits
@@ -76,7 +82,7 @@ async def filter_fields(
     """Return the filters that are relevant to this event. A value in `chosen` is always among the options."""
     text = visitor.text
     words = visitor.text["people"]
-    titles = ticket_type_titles(visitor, event)
+    titles = _category_options(visitor, event)
     extras = {
         ticket_type.key: titles[ticket_type.key]
         for ticket_type in event.categories
@@ -110,13 +116,18 @@ async def filter_fields(
 
 async def describe_selection(visitor: Visitor, event: EventOut, selection: Fields) -> str:
     """Describe the selection in the member's language."""
-    titles = ticket_type_titles(visitor, event) | dict(_answers(visitor, event))
+    titles = _category_options(visitor, event) | dict(_answers(visitor, event))
     slots = await slot_options(visitor, event, selection["slot"]) if "slot" in selection else {}
     parts = [
         _describe_value(visitor, event, slots if name == "slot" else titles, name, value)
         for name, value in selection.items()
     ]
     return " · ".join(parts) or str(visitor.text["shortcuts"]["everybody"])
+
+
+def _category_options(visitor: Visitor, event: EventOut) -> dict[str, str]:
+    """Return the ticket types, followed by their single price steps."""
+    return ticket_type_filters(visitor, event) | price_step_titles(visitor, event)
 
 
 def _describe_value(visitor: Visitor, event: EventOut, titles: dict[str, str], name: str, value: str) -> str:
@@ -137,7 +148,7 @@ def _describe_value(visitor: Visitor, event: EventOut, titles: dict[str, str], n
         "mail": text["shortcuts"],
         **dict.fromkeys(("category", "addon", "answer", "slot"), titles),
     }.get(name, {})
-    return ", ".join(labels.get(part, part) for part in values)
+    return labels.get(value) or ", ".join(labels.get(part, part) for part in values)
 
 
 def _answers(visitor: Visitor, event: EventOut) -> Iterator[tuple[str, str]]:

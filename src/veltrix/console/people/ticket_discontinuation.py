@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.console.common.events import languages_of, read_event, ticket_type_titles
+from veltrix.console.common.events import languages_of, price_step_titles, read_event
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -56,7 +56,7 @@ class TicketDiscontinuationPages:
         totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
         (type_totals,) = (total for total in totals.tickets if total.category == key)
         is_extra = ticket_types[key].addon_to is not None
-        titles = ticket_type_titles(visitor, event)
+        titles = price_step_titles(visitor, event)
         return visitor.page(
             "end_tickets.html",
             problem,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from veltrix.console.common.confirmation import ask_confirmation
-from veltrix.console.common.events import read_event, ticket_type_titles
+from veltrix.console.common.events import price_step_titles, read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.domain.codes import has_inactive_batches, locked_by_activation
 from veltrix.ports.access import Scope
@@ -21,7 +21,7 @@ class InactiveCodePages:
         view = await self.console.queries.event(event.id)
         if view is None or not has_inactive_batches(view.event.spec):
             return visitor.redirect(tickets_page)
-        titles = ticket_type_titles(visitor, event)
+        titles = price_step_titles(visitor, event)
         locked = visitor.fmt.comma.join(
             titles[ticket_type.key] for ticket_type in locked_by_activation(view.event.spec)
         )

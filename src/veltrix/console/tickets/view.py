@@ -39,6 +39,7 @@ from veltrix.console.tickets.form_values import Row, day_before, percent_text
 from veltrix.console.tickets.row_actions import STEP_FIELDS
 from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import SERIES
+from veltrix.domain.seats.hall import parse_hall
 from veltrix.formatting.refund_terms import discount_text
 from veltrix.kit.parts import Badge
 from veltrix.ports.access import Scope
@@ -188,6 +189,8 @@ class TicketsView:
         used_options = {"for"} if len(checked_types) > (0 if letter == "x" else 1) else set()
         if any(form_row.text(f"day.{day}") for day in self.days) or f"{form_row.prefix}days" in faults:
             used_options.add("days")
+        if self._event.hall and parse_hall(self._event.hall).tables:  # tables are often sold as a whole
+            used_options.add("admits")
         has_own_vat = key in self._custom_vat_keys or "tax" in requested or f"{form_row.prefix}tax" in faults
         for option, field_names in _OPTIONAL_INPUTS[letter].items():
             if any(form_row.text(name) or form_row.prefix + name in faults for name in field_names):

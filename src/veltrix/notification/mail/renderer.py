@@ -337,7 +337,8 @@ class Renderer:
             undiscounted_minor=0
             if ticket.code is UNSET
             else _undiscounted_price_minor(ticket, data.event.spec),
-            seat=registration.seat_of(ticket) if is_visible else None,
+            seats=(seat,) if is_visible and (seat := registration.seat_of(ticket)) else (),
+            part_of=ticket.part_of or 0,
         )
 
     def _calendar_entry(self, data: NoticeData, ticket: Ticket | None, recipient: str) -> Entry:

@@ -9,7 +9,7 @@ and the ticket code. A label is the key of a translated text, and `minor` amount
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -59,9 +59,9 @@ class TicketLine(NamedTuple):
 
     number: int
     position: int
-    """The ticket's position within its registration."""
+    """The ticket's position within its registration; 0 on the line of a whole group."""
     ticket_kind: str
-    """The value of `Ticket.kind`, which identifies the ticket type."""
+    """The value of `Ticket.kind`; empty for a member who is listed below the line of the group."""
     price_minor: int
     currency: str
     status_label: str
@@ -73,8 +73,10 @@ class TicketLine(NamedTuple):
     undiscounted_minor: int = 0
     """The price before a discount; 0 without a discount."""
     addons: Sequence[AddOnLine] = ()
-    seat: str | None = None
-    """The reserved seat, if any."""
+    seats: Sequence[str] = ()
+    """The keys of the reserved seats."""
+    part_of: int = 0
+    """For a further member of a group, the number of the group's first ticket."""
 
     def without_prices(self) -> TicketLine:
         return self._replace(
@@ -311,9 +313,9 @@ class TicketLines:
         """Add the tickets to `lines`, and their QR codes to `pictures`."""
         if tickets and not self._itemized:
             lines.new_paragraph()
-        for ticket in tickets:
+        for ticket in _grouped(tickets):
             row = self._row(ticket)
-            number = f" {ticket.position}" if len(tickets) > 1 else ""
+            number = f" {ticket.position}" if ticket.position and len(tickets) > 1 else ""
             values = {"number": encoded_ascii(number), "ticket": encoded_ascii(ticket.code)}
             if ticket.code and self._has_qr_codes:
                 content_id = f"ticket-{ticket.number}.{notice}@{self._domain}"
@@ -325,8 +327,8 @@ class TicketLines:
                 attendee, mime.isolate_right_to_left(attendee)
             )
             html_overrides = {"attendee": attendee_html}
-            if ticket.seat:
-                seat = clean(ticket_seats_label(self._event.spec, [ticket.seat], self._language))
+            if ticket.seats:
+                seat = clean(ticket_seats_label(self._event.spec, ticket.seats, self._language))
                 values["spot"], html_overrides["spot"] = encode_plain_and_html(seat, seat)
             if ticket.addons:
                 plain, html = self._addons(ticket.addons)
@@ -473,7 +475,7 @@ class TicketLines:
             ticket.undiscounted_minor,
             ticket.addons != (),
             False,
-            ticket.seat is not None,
+            bool(ticket.seats),
         )
         row = self._rows.get(key)
         return self._cached_row(_Row(*key)) if row is None else row
@@ -499,7 +501,7 @@ class TicketLines:
         itemized = priced and self._itemized
         money = partial(self._fmt.money, currency=key.currency, column=column)
         zero_price_text = self._fmt.price(0, key.currency).lower() if itemized else ""
-        if ticket_type and ticket_type.admits > 1:
+        if not key.ticket_kind or (ticket_type and ticket_type.admits > 1):
             zero_price_text = ""  # the first ticket has the price of the group
         if zero_price_text and self._paid_elsewhere and ticket_type is not None and ticket_type.may_cost:
             zero_price_text = mail_wording(self._language, "marks/paid_elsewhere")
@@ -509,7 +511,8 @@ class TicketLines:
             "full": money(key.undiscounted_minor) if key.undiscounted_minor and itemized else "",
             "tax": _tax(ticket_type, key, self._language) if itemized else "",
             "mark": key.status_label,
-            "numbered": self._itemized and not (ticket_type and ticket_type.is_donation),
+            "numbered": (self._itemized and not (ticket_type and ticket_type.is_donation))
+            or not (key.ticket_kind or key.has_seat),  # nothing else names this member of a group
         }
         if key.is_addon:
             return self._texts.addon(self._language, values)
@@ -521,6 +524,35 @@ class TicketLines:
             "has_spot": key.has_seat,
         }
         return self._texts.ticket(self._language, values)
+
+
+def _grouped(tickets: Sequence[TicketLine]) -> Iterator[TicketLine]:
+    """Name each group in one line, followed by the members who have a code or other details of their own."""
+    groups: dict[int, list[TicketLine]] = {}
+    for ticket in tickets:
+        groups.setdefault(ticket.part_of or ticket.number, []).append(ticket)
+    for members in groups.values():
+        first = members[0]
+        if len(members) == 1:
+            yield first
+            continue
+        shares_status = all(member.status_label == first.status_label for member in members)
+        yield first._replace(
+            position=0,
+            # The price of a ticket that was given away is in no total.
+            price_minor=0 if first.status_label == "given_away" else first.price_minor,
+            status_label=first.status_label if shares_status else "",
+            attendee="",
+            code="",
+            addons=(),
+            seats=[seat for member in members for seat in member.seats],
+        )
+        for member in members:
+            status_label = "" if shares_status else member.status_label
+            if member.code or member.attendee or member.addons or status_label:
+                yield member._replace(
+                    ticket_kind="", price_minor=0, undiscounted_minor=0, status_label=status_label
+                )
 
 
 def encoded_ascii(text: str) -> mime.Encoded:

@@ -306,6 +306,8 @@ class BulkActionOperations:
             await self._gateway.require_rules_for(
                 cached_event.partition, ReturnMoney("", elsewhere=True, unused=body.unused)
             )
+        if "," in body.people.get("category", ""):
+            await self._gateway.require_rules(cached_event.partition, Since.CATEGORY_LISTS)
         if "slot" in body.people:
             await self._gateway.require_rules(cached_event.partition, Since.SLOT_FILTER)
         targets_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)

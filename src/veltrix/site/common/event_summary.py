@@ -6,6 +6,7 @@ from datetime import date
 from typing import Final, NamedTuple
 from urllib.parse import quote_plus
 
+from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.slots.timetable import item_date, item_slots, item_start
@@ -80,7 +81,7 @@ def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
         day = item_date(spec, item)
         starts_ms = instant_ms(item_start(spec, item).isoformat(), spec.time_zone)
         days.setdefault(day, []).append((item.time, item.title.best(language), details, starts_ms))
+    names_days = len(days) > 1 or len(spec.days) > 1 or spec.ends_ms() - spec.starts_ms() > limits.DAY_MS
     return [
-        ProgrammeDay(fmt.day(day, weekday=True) if len(days) > 1 else "", items)
-        for day, items in days.items()
+        ProgrammeDay(fmt.day(day, weekday=True) if names_days else "", items) for day, items in days.items()
     ]

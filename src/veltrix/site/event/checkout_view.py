@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import starmap
 from typing import Any, Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.programme import ticket_kind_key
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.money.pricing import (
@@ -34,6 +35,7 @@ from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.refund_terms import discount_text
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.ports.queries import EventView
 from veltrix.series.occupancy import free_seats_for
 from veltrix.site.common.event_view import EventPageView
@@ -131,7 +133,10 @@ def quote_form(
     if spec.programme:
         # Include the add-ons that each ticket books for a time slot, such as a workshop.
         timed = zip(choices, SlotSelection(view, values, tickets, fmt).granted, strict=True)
-        choices = [choice._replace(addons=(*choice.addons, *keys)) for choice, keys in timed]
+        choices = [
+            choice._replace(addons=(*choice.addons, *(slot.row.categories[0] for slot in slots)))
+            for choice, slots in timed
+        ]
     return quote(spec, choices, fmt.now_ms, free_by_pool(view), applied)
 
 
@@ -457,23 +462,21 @@ class Checkout:
         """The hidden fields that record for which ticket types and add-ons the questions were rendered."""
         return {f"s{index}.drawn": " ".join(form.chosen) for index, form in enumerate(self.seats)}
 
-    @cached_property
-    def titles(self) -> dict[str, str]:
-        """The titles of the ticket types in the order summary, by key."""
-        timed = (addon for addon in self.page.timed_addons if addon.full_minor)
-        return {
-            ticket_type.key: ticket_type.title
-            for ticket_type in (*self.page.tickets, *self.page.addons, *timed)
-        }
+    def named_lines(self) -> Iterator[tuple[str, QuoteLine]]:
+        """Yield the quote's lines with their labels, tickets before add-ons. A group is one line."""
+        shown = {view.key for view in (*self.page.tickets, *self.page.addons, *self.page.timed_addons)}
+        # A quote lists a ticket's add-ons in the order of their slots.
+        slots = [iter(granted) for granted in self.slots.granted]
+        for line in sorted(self.quote.lines, key=lambda line: line.category.addon_to is not None):
+            key, slot_key = line.category.key, None
+            if line.category.addon_to is not None and key in self._spec.timed_ticket_types:
+                slot_key = next((slot.key for slot in slots[line.ticket] if key in slot.row.categories), None)
+            if key in shown and not line.is_included:
+                yield ticket_kind_label(self._spec, ticket_kind_key(key, slot_key), self._fmt), line
 
     @cached_property
     def lines(self) -> list[SummaryLine]:
-        in_order = sorted(self.quote.lines, key=lambda line: line.category.addon_to is not None)
-        return SummaryLine.counted(
-            SummaryLine.of(self.titles[line.category.key], [line])
-            for line in in_order
-            if line.category.key in self.titles and not line.is_included
-        )
+        return SummaryLine.counted(SummaryLine.of(label, [line]) for label, line in self.named_lines())
 
     @cached_property
     def price_errors(self) -> dict[str, str]:

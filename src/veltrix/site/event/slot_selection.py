@@ -41,10 +41,10 @@ class SlotSelection:
         """The keys of the chosen entry slots, by form field name."""
         self.faults: list[str] = []
         """The error messages about add-ons."""
-        self.granted: list[list[str]] = [[] for _ in tickets]
-        """For each ticket, the ticket type keys of the add-ons whose slot has room."""
+        self.granted: list[list[Slot]] = [[] for _ in tickets]
+        """For each ticket, the slots of its add-ons that have room."""
         self.lines = Counter[tuple[str, bool]]()
-        """The order summary: a count for each (slot label, whether waitlisted)."""
+        """The entry times and the waitlisted slots: a count for each (label, whether waitlisted)."""
         types_with_slots = self._spec.timed_ticket_types
         # An event without time slots has nothing to check.
         for index, type_key in enumerate(tickets if types_with_slots else ()):
@@ -92,8 +92,8 @@ class SlotSelection:
             # value has the suffix, or part of the group fits, and the summary shows who has to wait.
             was_warned = slot.key + WAITLIST_SUFFIX in self._values.values() or self._view.free_in(slot) > 0
             if has_room:
-                self.granted[index].append(slot.row.categories[0])
+                self.granted[index].append(slot)
             elif not (may_wait and was_warned):
                 self.faults.append(text["taken"].format(slot=label))
-            if has_room or may_wait:
-                self.lines[label, not has_room] += 1
+            if may_wait and not has_room:
+                self.lines[label, True] += 1

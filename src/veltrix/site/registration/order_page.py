@@ -248,18 +248,28 @@ class OrderPageBuilder:
         is_open = self._view.status not in ("cancelled", "expired", "declined")
         free_label = self._fmt.price(0, "")
         for ticket in self._tickets:
-            if not ticket.ticket and (with_active or not ticket.active):
+            if not ticket.ticket and (with_active or not ticket.active) and not self._is_implied(ticket):
                 price = (
                     ticket.included_prices(free_label)
                     if self._view.status in _WITHDRAW_TEXTS and ticket.active
                     else ""
                 )
                 state = ticket.state if is_open or len(self._tickets) > 1 else ""
-                yield TicketLine(self._display_name(ticket), _joined(ticket.included, price), state)
+                yield TicketLine(self._display_name(ticket), _joined(self._label(ticket), price), state)
             attendee = self._display_name(ticket) if len(self._active_tickets) > 1 else ""
             for addon in ticket.addons:
                 if addon.state and is_open and not addon.is_timed:
                     yield TicketLine(addon.title, _joined(attendee, addon.price), addon.state)
+
+    def _is_implied(self, ticket: TicketView) -> bool:
+        """Whether the line of a group's first ticket says everything about this further member."""
+        part_of = next(
+            item.part_of for item in self._access.registration.seats if item.number == ticket.number
+        )
+        return not (ticket.attendee or ticket.addon_titles) and any(
+            first.number == part_of and first.state == ticket.state and not first.ticket
+            for first in self._tickets
+        )
 
     def _payment_request(self) -> PaymentRequest | None:
         """Return the payment request, or None if nothing is due.
@@ -364,7 +374,7 @@ class OrderPageBuilder:
                 button = text["give_back_count"].format(count=ticket.group_size)
                 yield CancellationOption(
                     self._display_name(ticket),
-                    self._group_label(ticket) if ticket.group_size > 1 else ticket.included,
+                    self._label(ticket),
                     ticket.back,
                     consequence,
                     button,
@@ -383,12 +393,14 @@ class OrderPageBuilder:
                         seat=addon.number,
                     )
 
-    def _group_label(self, first: TicketView) -> str:
-        """The title of a group ticket, with the reserved seats of all its members."""
+    def _label(self, first: TicketView) -> str:
+        """Label a ticket with its add-ons. A group's first ticket has the reserved seats of all members."""
+        if first.group_size <= 1:
+            return first.included
         order = self._access.registration
         seats = (order.seat_of(item) for item in order.seats if first.number in (item.number, item.part_of))
         label = ticket_seats_label(self._event.spec, filter(None, seats), self._fmt.language)
-        return _joined(first.title, label)
+        return _joined(first.title, label, *first.addon_titles)
 
     def _cancel_order_option(self) -> CancellationOption:
         view = self._view

@@ -256,20 +256,15 @@ class Basket(Checkout):
         """The order summary, in which each ticket and add-on counts once, with its total for all dates."""
         # The key is (add-on key, ticket index, is waitlisted). A ticket has "" instead of its type's key,
         # because its price step may differ between dates.
-        groups = defaultdict[tuple[str, int, bool], list[QuoteLine]](list)
-        titles = {key: title for date in reversed(self.dates) for key, title in date.titles.items()}
-        for line in (
-            line
-            for date in self.dates
-            for line in date.quote.lines
-            if line.category.key in titles and not line.is_included
-        ):
-            groups[
-                "" if line.category.addon_to is None else line.category.key, line.ticket, line.waits
-            ].append(line)
+        groups = defaultdict[tuple[str, int, bool], list[tuple[str, QuoteLine]]](list)
+        for date in self.dates:
+            for label, line in date.named_lines():
+                addon_key = "" if line.category.addon_to is None else line.category.key
+                groups[addon_key, line.ticket, line.waits].append((label, line))
         summary = []
-        for _, lines in sorted(groups.items()):
-            title = " / ".join(dict.fromkeys(titles[line.category.key] for line in lines))
+        for _, named_lines in sorted(groups.items()):
+            labels, lines = zip(*named_lines, strict=True)
+            title = " / ".join(dict.fromkeys(labels))
             if not lines[0].category.is_donation:
                 title = self._text["several_line"].format(title=title, count=len(lines))
             summary.append(SummaryLine.of(title, lines))

@@ -18,7 +18,9 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.naming import ticket_title
 from veltrix.domain.orders.registration import ACTIVE, Registration
+from veltrix.domain.slots.timetable import find_slot
 from veltrix.formatting.formats import language_of, written_languages
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import regional
@@ -229,10 +231,10 @@ class MyTicketsOperations:
 
 def _ticket_counts(event: Event, registration: Registration, language: str) -> list[tuple[int, str]]:
     """Return the count and title of each ticket type. A group ticket counts once, without its members."""
-    counts = []
-    for type_key, count in Counter(
-        ticket.category for ticket in registration.priced_units() if not ticket.addon
-    ).items():
-        ticket_type = event.spec.ticket_type(type_key)
-        counts.append((count, type_key if ticket_type is None else ticket_type.title.best(language)))
-    return counts
+    spec = event.spec
+    titles = (
+        ticket_title(spec, ticket_type, find_slot(spec, ticket.slot), language)
+        for ticket in registration.priced_units()
+        if not ticket.addon and (ticket_type := spec.ticket_type(ticket.category))
+    )
+    return [(count, title) for title, count in Counter(titles).items()]

@@ -25,6 +25,7 @@ from tests.support.console.photos import render_code
 from tests.support.names import EXAMPLES
 from tests.support.platform import order_body
 from tests.support.serving import served
+from tests.support.site.purchases import BALL, TABLE_ORDER
 from veltrix.domain.credentials import ticket_url
 from veltrix.formatting.formats import amount
 from veltrix.texts import texts
@@ -288,3 +289,23 @@ async def test_used_ticket_shows_the_day_only_if_it_was_checked_in_on_an_earlier
         _, message = await scan(tab, ada, message)
         assert re.search(r"Checked in on \w+day.* at .* by Tom", message)
         await tab.open("about:blank")
+
+
+async def test_a_table_is_named_once_in_the_search_and_in_the_welcome(tab):
+    async with running_console() as (platform, _, _), served(platform) as url:
+        event = await platform.open_event(**BALL | {"payment": None})
+        await platform.register(event, TABLE_ORDER)
+        link = (await platform.organizer.post(f"/v1/events/{event}/doors", json={})).json()["url"]
+        await tab.emulate(width=320, dark=False, language="en")
+        await tab.open(url + link[link.index("/door/") :])
+        await tab.leave(
+            "document.querySelector('[name=name]').value = 'Tom'; document.forms[0].requestSubmit()"
+        )
+        await wait_on_page(tab, "document.body.innerText.includes('0 of 8')")
+        await tab.focus("Ticket code or name")
+        await tab.type("Ada")
+        await wait_on_page(tab, "document.querySelectorAll('.admission').length === 8")
+        assert (await tab.run("document.body.innerText")).count("Table for 8") == 1
+        await tab.click("Check in all 8")
+        _, message = await result_of(tab)
+        assert "Table 1, seats 1\N{EN DASH}8 · Table for 8" in message.splitlines()

@@ -4,6 +4,7 @@
 
 import { setUpCamera } from "./door_camera.js";
 import { button, element, fill } from "./door_elements.js";
+import { countedTitles, seatsLabel } from "./door_labels.js";
 import { readScan, seatOf, slotsOn, TicketList } from "./door_list.js";
 import { sound } from "./door_sound.js";
 import { openStore } from "./door_store.js";
@@ -163,15 +164,28 @@ const slotsOf = (keys) =>
     return row ? [{ ...row, starts, ends: starts + row.length_ms }] : [];
   });
 
-function described(ticket) {
+const groupSize = (ticket) => door.group_sizes?.[ticket.category] ?? 1;
+const typeTitle = (key) => door.categories[key] ?? key;
+const slotTitles = (keys) => slotsOf(keys).map(({ title, starts }) => `${title} ${clock(starts)}`);
+
+// An add-on with a slot is named after the slot, and only at a door for that slot.
+function addonTitles(ticket) {
   const timed = slotsOf(ticket.addon_slots ?? []).flatMap((slot) => slot.categories);
-  const categories = [ticket.category, ...(ticket.addons ?? []).filter((key) => !timed.includes(key))];
-  const slots = slotsOf(slotsOn(ticket, chosen)).map(({ title, starts }) => `${title} ${clock(starts)}`);
-  const bought = [...categories.map((key) => door.categories[key] ?? key), ...slots].join(" + ");
-  const [section, row, number] = (ticket.spot ?? "").split("/");
-  const label = row?.startsWith("#") ? texts.table_seat : texts.spot;
-  const seat = row && fill(label, { row: row.replace(/^#/, ""), number });
-  return [section, seat, bought].filter(Boolean).join(" · ");
+  const untimed = (ticket.addons ?? []).filter((key) => !timed.includes(key));
+  return [
+    ...untimed.map(typeTitle),
+    ...slotTitles(slotsOn(ticket, chosen).filter((key) => key !== ticket.slot)),
+  ];
+}
+
+// "Table 3, seats 1–8 · Table for 8 + 2 × Dinner"
+function described(...tickets) {
+  const types = countedTitles(tickets, (ticket) => typeTitle(ticket.category), groupSize);
+  const entries = slotTitles(
+    tickets.flatMap((ticket) => slotsOn(ticket, chosen).filter((key) => key === ticket.slot)),
+  );
+  const bought = [...types, ...new Set(entries), ...countedTitles(tickets.flatMap(addonTitles))];
+  return [seatsLabel(tickets, texts), bought.join(" + ")].filter(Boolean).join(" · ");
 }
 
 // A warning if none of the ticket's slots at this door is now.
@@ -191,7 +205,7 @@ function owed(ticket, minor = ticket.due_minor) {
 function welcome(tickets, undo = () => decideAll(tickets, true), payment = "") {
   const due = Math.max(0, ...tickets.map((ticket) => ticket.due_minor ?? 0));
   const names = tickets.map((ticket) => ticket.name || texts.erased);
-  const lines = [[...new Set(names)].join(", "), tickets.map(described).join(", ")];
+  const lines = [[...new Set(names)].join(", "), described(...tickets)];
   if (payment) lines.push(payment);
   if (due) lines.push(owed(tickets[0], due));
   const [warning, ...more] = [due && texts.pay, tickets.map(offTime).find(Boolean)].filter(Boolean);
@@ -500,10 +514,18 @@ function drawFound(text, found) {
 function row(tickets) {
   const made = document.createElement("li");
   const open = tickets.filter((ticket) => !list.refusal(ticket, chosen, new Date()));
+  const admitAll = button(fill(texts.all, { count: open.length }), () => decideAll(open, false));
+  // Groups are named once. Their members may arrive one by one.
+  const members = tickets.filter((ticket) => groupSize(ticket) > 1);
+  if (members.length) made.append(element("strong", described(...members)));
+  if (open.length > 1 && members.length) made.append(admitAll);
   for (const ticket of tickets) {
+    const details = members.includes(ticket)
+      ? [seatsLabel([ticket], texts), ...addonTitles(ticket)].filter(Boolean).join(" · ")
+      : described(ticket);
     const line = element("div", "", "admission");
     const about = element("div", "");
-    about.append(element("strong", ticket.name || texts.erased), element("span", described(ticket)));
+    about.append(element("strong", ticket.name || texts.erased), element("span", details));
     if (hints[ticket.seat]) about.append(element("span", hints[ticket.seat]));
     const refusal = list.refusal(ticket, chosen, new Date());
     if (refusal === "used") {
@@ -517,9 +539,7 @@ function row(tickets) {
     }
     made.append(line);
   }
-  if (open.length > 1) {
-    made.append(button(fill(texts.all, { count: open.length }), () => decideAll(open, false)));
-  }
+  if (open.length > 1 && !members.length) made.append(admitAll);
   const owing = tickets.find((ticket) => ticket.due_minor && ["valid", "unpaid"].includes(ticket.status));
   if (owing && (door.cash || door.terminal || door.online)) {
     const due = owed(owing);

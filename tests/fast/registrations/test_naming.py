@@ -1,0 +1,120 @@
+"""Tests that pages, mails, invoices and reports agree on the name of what was bought."""
+
+import re
+
+import pytest
+
+from tests.support.console.browsing import running_console
+from tests.support.console.forms import form_of
+from tests.support.matrix.shop import Client
+from tests.support.money_stories.in_process import run_in_process
+from tests.support.platform import EVENT, order_body, running_platform
+from tests.support.site.order_page import fetch_page_text, main_text
+from tests.support.site.purchases import BALL, SUMMIT, SUMMIT_ORDER, TABLE_ORDER
+from tests.support.site.ticket_form import fetch_details_step
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+
+
+async def test_the_checkout_has_one_line_for_each_workshop_with_its_day_and_price():
+    async with running_platform() as platform:
+        event = await platform.open_event(**SUMMIT)
+        assert "Programme Saturday 5 April" in await fetch_page_text(platform, f"/e/{event}")
+        choice = "n.early=2&s0.t.soldering=soldering/1&s1.t.soldering=welding/1"
+        summary = main_text((await fetch_details_step(platform, event, choice)).partition('id="summary"')[2])
+        for title in ("Soldering", "Welding"):
+            assert f"1 × {title} (Sat 5 Apr 2031, 14:00 to 17:00) €90.00" in summary
+            assert summary.count(title) == 1
+
+
+async def test_the_checkout_has_no_empty_card_and_says_under_payment_how_to_pay():
+    async with running_platform() as platform:
+        text = main_text(await fetch_details_step(platform, await platform.open_event(**BALL), "n.table=1"))
+        assert "Best available seats" not in text
+        assert "Payment You pay by bank transfer" in text
+        assert "10:00 1 × Table for 8 €250.00" in text
+        assert "The organizer decides on refunds." in text
+
+
+async def test_an_unpaid_order_has_the_date_and_a_cancelled_table_is_one_line():
+    async with running_platform() as platform:
+        link = (await platform.register(await platform.open_event(**BALL), TABLE_ORDER)).json()["link"]
+        assert "1 May 2031" in await fetch_page_text(platform, f"/r/{link}")
+        await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
+        assert (await fetch_page_text(platform, f"/r/{link}")).count("Table for 8") == 1
+
+
+async def test_the_console_names_workshops_and_merges_price_steps():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**SUMMIT)
+        order = (await platform.register(event, SUMMIT_ORDER)).json()["registration"]["id"]
+        member = await sign_in()
+        for page, expected in {
+            "": "Regular €290 / €390",
+            "/people": "2 × Regular · Soldering · Welding",
+            f"/people/{order}": "Regular €290.00",
+            "/reports": "Regular 2 2 €680.00 Soldering (Sat 5 Apr, 14:00 to 17:00) 1 1 €90.00 Welding",
+        }.items():
+            assert expected in main_text(await member.open(f"/console/events/{event}{page}"))
+
+
+@pytest.mark.parametrize("field", ["places", "unpaid", "returned", "amount_minor", "tax_minor"])
+async def test_the_products_of_a_report_add_up_to_its_categories(field):
+    taxed = [category | {"tax_percent": 25} for category in SUMMIT["categories"]]
+    async with running_platform() as platform:
+        event = await platform.open_event(**SUMMIT | {"categories": taxed})
+        await platform.register(event, SUMMIT_ORDER)
+        link = (await platform.register(event, order_body("Bob"))).json()["link"]
+        await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
+        report = (await platform.organizer.get(f"/v1/events/{event}/report")).json()
+        assert [line["category"] for line in report["tickets"]] == ["early", "std", "slots"]
+        assert (
+            sum(line[field] for line in report["products"])
+            == sum(line[field] for line in report["tickets"])
+            > 0
+        )
+
+
+async def test_a_filter_and_a_check_in_list_for_a_ticket_type_include_its_early_birds():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**SUMMIT)
+        await platform.register(event, order_body("Grace", category="early"))
+        await platform.register(event, order_body("Bob"))
+        member, path = await sign_in(), f"/console/events/{event}"
+        assert "category=early%2Cstd" in await member.open(f"{path}/people")
+        for keys, names in (("early,std", {"Grace", "Bob"}), ("early,slots", {"Grace"})):
+            assert set(re.findall("Grace|Bob", await member.open(f"{path}/people?category={keys}"))) == names
+        dialog = await member.open(f"{path}/door?show=lists")
+        await member.send(
+            form_of(dialog) | {"title": "Lunch", "for.std": "1", "action": "lists"}, f"{path}/doors"
+        )
+        lists = (await platform.organizer.get(f"/v1/events/{event}")).json()["check_in_lists"]
+        assert lists[-1]["categories"] == ["early", "std"]
+
+
+@pytest.mark.parametrize(
+    ("changes", "members"),
+    [
+        ({}, []),
+        ({"payment": {"at_door": True}}, [f"Table 1, seat {number}" for number in range(1, 9)]),
+        (
+            {"payment": {"at_door": True}, "hall": None, "pools": [{"key": "main", "capacity": 8}]},
+            [f"Ticket {number}" for number in range(1, 9)],
+        ),
+    ],
+)
+def test_a_mail_names_a_table_once_and_lists_members_only_with_their_codes(changes, members):
+    async def play(transport):
+        client = Client(transport)
+        path = "/v1/events/" + (await client.request("POST", "/v1/events", EVENT | BALL | changes)).json["id"]
+        await client.request("POST", f"{path}/open")
+        await client.request("POST", f"{path}/registrations", TABLE_ORDER, public=True)
+        return await client.mails_to("ada@example.org")
+
+    (mail,) = run_in_process(0, play)
+    group, *others = (line[2:] for line in mail.text.splitlines() if line.startswith("- "))
+    assert group == (
+        "Table for 8, €250" if "hall" in changes else "Table for 8 · Table 1, seats 1\N{EN DASH}8 · €250"
+    )
+    assert others == members
+    assert mail.text.count("Ticket code") == len(members)
