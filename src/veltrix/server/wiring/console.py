@@ -78,6 +78,7 @@ from veltrix.console.tickets.inactive_codes import InactiveCodePages
 from veltrix.console.tickets.page import TicketPages
 from veltrix.console.tickets.slot_pages import SlotPages
 from veltrix.console.tickets.vat import VatPages
+from veltrix.domain.identifiers import EVENT
 from veltrix.door.access import DoorAccess
 from veltrix.jobs.runner import JobRunner
 from veltrix.messaging.direct_mails import DirectMailer
@@ -238,9 +239,9 @@ def _sign_in_mails(base: Foundation, sign_ins: SignIns, mailer: DirectMailer) ->
 
 def _console_pages(base: Foundation, sign_ins: SignIns, jobs: JobRunner) -> ConsolePages:
     async def has_rules(event_id: str, version: int) -> bool:
-        return await base.submitter.gateway.has_rules(
-            (await base.event_cache.find(event_id)).partition, version
-        )
+        # The console also edits a series like an event. A series has no partition, so the first one answers.
+        partition = (await base.event_cache.find(event_id)).partition if event_id.startswith(EVENT) else 0
+        return await base.submitter.gateway.has_rules(partition, version)
 
     return ConsolePages(
         base.ports,
