@@ -11,8 +11,10 @@ safe because the service that finally accepts or refuses a registration does not
 from __future__ import annotations
 
 import asyncio
-from collections import Counter, OrderedDict
+from collections import Counter
 from typing import Final
+
+from cachetools import LRUCache
 
 from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.domain import limits
@@ -64,8 +66,7 @@ class EventCache:
         self._queries = queries
         self._consistent_reads = consistent_reads
         self._vault = vault
-        self._max_entries = max_entries
-        self._entries: OrderedDict[str, CachedEvent] = OrderedDict()
+        self._entries: LRUCache[str, CachedEvent] = LRUCache(max_entries)
         self._loading: dict[str, asyncio.Future[CachedEvent | None]] = {}
         # Versions that arrived during a read of the same event, which may return an older version.
         self._updated_while_loading: dict[str, Event] = {}
@@ -85,11 +86,9 @@ class EventCache:
         entry = self._entries.get(event)
         if entry is not None and entry.event.status is EventStatus.DELETED:
             return None
-        if entry is not None:
-            self._entries.move_to_end(event)
-            # `buggify` forces occasional reloads in simulation tests.
-            if (entry.stale or buggify("directory.forget")) and event not in self._loading:
-                self._refresh(event)
+        # `buggify` forces occasional reloads in simulation tests.
+        if entry is not None and (entry.stale or buggify("directory.forget")) and event not in self._loading:
+            self._refresh(event)
         return entry
 
     async def find(self, event: str) -> CachedEvent:
@@ -188,8 +187,6 @@ class EventCache:
             entry = CachedEvent(newest, KeyedHashes(key))
             entry.stale = self._gaps_by_partition[entry.partition] != gaps_before
             self._entries[event] = entry
-            if len(self._entries) > self._max_entries:
-                self._entries.popitem(last=False)
             return entry
         finally:
             self._updated_while_loading.pop(event, None)

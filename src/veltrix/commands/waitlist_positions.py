@@ -11,8 +11,9 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect_left, insort
-from collections import OrderedDict
 from typing import Final
+
+from cachetools import LRUCache
 
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Ticket
@@ -81,7 +82,7 @@ class _CachedWaitlist:
 class WaitlistPositions:
     def __init__(self, queries: Queries) -> None:
         self._queries = queries
-        self.by_event: OrderedDict[str, _CachedWaitlist] = OrderedDict()
+        self.by_event: LRUCache[str, _CachedWaitlist] = LRUCache(_WAITLISTS_MAX)
 
     def apply(self, fact: NumberedFact) -> None:
         """Update the waitlist from a fact about a registration."""
@@ -131,8 +132,6 @@ class WaitlistPositions:
 
     async def _read(self, event: str, partition: int) -> _CachedWaitlist:
         waitlist = self.by_event[event] = _CachedWaitlist(partition)
-        if len(self.by_event) > _WAITLISTS_MAX:
-            self.by_event.popitem(last=False)
         try:
             for selection in (
                 Filter(event, statuses=frozenset({RegistrationStatus.WAITLISTED})),

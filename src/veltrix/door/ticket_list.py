@@ -17,6 +17,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 import msgspec
+from cachetools import LRUCache
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookingLookup, total_amount_due, total_reversible_cash
@@ -105,7 +106,9 @@ class DoorTicketCache(RecentFactsCache):
         self.last_erasure_seq = 0
         # By registration id: (fact sequence number, registration), and (registration version, tickets).
         self._changed: OrderedDict[str, tuple[int, Registration]] = OrderedDict()
-        self._decrypted_tickets: dict[str, tuple[int, list[DoorTicket]]] = {}
+        self._decrypted_tickets: LRUCache[str, tuple[int, list[DoorTicket]]] = LRUCache(
+            limits.DOOR_TICKETS_KEPT
+        )
 
     def publish(self, numbered: NumberedFact) -> None:
         if numbered.seq <= self.last:
@@ -147,8 +150,6 @@ class DoorTicketCache(RecentFactsCache):
         }
         missing = [registration for registration in registrations if registration.id not in by_id]
         built = await self._reader.tickets_of(missing)
-        if len(self._decrypted_tickets) + len(missing) > limits.DOOR_TICKETS_KEPT:
-            self._decrypted_tickets.clear()
         for registration, tickets in zip(missing, built, strict=True):
             by_id[registration.id] = tickets
             self._decrypted_tickets[registration.id] = (registration.version, tickets)

@@ -8,10 +8,12 @@ serves a file only if its hash matches the hash in the proof.
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
+
+from cachetools import LRUCache
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
@@ -82,8 +84,10 @@ class DrawFileOperations:
         self._queries = queries
         self._clock = clock
         self._settings = settings
-        self._cached_files: OrderedDict[str, SharedContent] = OrderedDict()
-        """The cached files by hash, the most recently used last."""
+        self._cached_files: LRUCache[str, SharedContent] = LRUCache(
+            limits.DRAW_LISTS_CACHED_BYTES, _cached_bytes
+        )
+        """The cached files by hash."""
         self._building: dict[str, asyncio.Task[SharedContent | None]] = {}
         self._build_lock = asyncio.Lock()
 
@@ -166,7 +170,6 @@ class DrawFileOperations:
     async def _content(self, file: _File) -> SharedContent | None:
         """Return the cached file, or build it. Concurrent requests share one build, which outlives them."""
         if file.sha256 in self._cached_files:
-            self._cached_files.move_to_end(file.sha256)
             return self._cached_files[file.sha256]
         if file.sha256 not in self._building:
             build = asyncio.create_task(self._build(file), name="registration/draw-list")
@@ -183,13 +186,7 @@ class DrawFileOperations:
             content = SharedContent(body, b"text/plain; charset=utf-8", _FILE_HEADERS, BROTLI_FASTEST)
             await content.compress_in_steps()
         self._cached_files[file.sha256] = content
-        while len(self._cached_files) > 1 and self._cached_bytes() > limits.DRAW_LISTS_CACHED_BYTES:
-            self._cached_files.popitem(last=False)
         return content
-
-    def _cached_bytes(self) -> int:
-        """Estimate the size of the cache, including compressed copies and object overhead."""
-        return sum(2 * len(content.body) + 2_000 for content in self._cached_files.values())
 
     async def _read(self, file: _File) -> bytes:
         """Build a file from the ledger.
@@ -206,3 +203,8 @@ class DrawFileOperations:
             parts.append(protocol.list_file(groups.pop(digit)))
             await asyncio.sleep(0)
         return b"".join(parts)
+
+
+def _cached_bytes(content: SharedContent) -> int:
+    """Estimate a file's size with its compressed copies. A file above the limit has the cache to itself."""
+    return min(2 * len(content.body) + 2_000, limits.DRAW_LISTS_CACHED_BYTES)

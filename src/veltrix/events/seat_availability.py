@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 import msgspec
+from cachetools import LRUCache
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
@@ -65,7 +66,7 @@ class SeatAvailability:
         self._queries = queries
         self._clock = clock
         self._event_cache = event_cache
-        self._entries: dict[tuple[str, int], _CacheEntry] = {}
+        self._entries: LRUCache[tuple[str, int], _CacheEntry] = LRUCache(limits.HALLS_CACHED)
 
     @Operation(
         "GET",
@@ -114,9 +115,7 @@ class SeatAvailability:
         key = (event.id, event.version)
         if hall is None:
             return _Snapshot(Hall(()), frozenset(), 0)
-        entry = self._entries[key] = self._entries.pop(key, _CacheEntry())
-        if len(self._entries) > limits.HALLS_CACHED:
-            del self._entries[next(iter(self._entries))]
+        entry = self._entries.setdefault(key, _CacheEntry())
         now_s = self._clock.monotonic_s()
         if entry.snapshot is not None and now_s < entry.snapshot.until_s:
             return entry.snapshot

@@ -22,6 +22,8 @@ from functools import partial
 from statistics import median
 from typing import Final
 
+from cachetools import LRUCache
+
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
@@ -85,7 +87,7 @@ class InvoiceAttachments:
         self._brandings = brandings
         self._isolation = isolation
         self._waiting: OrderedDict[str, _RenderRequest] = OrderedDict()
-        self._rendered: OrderedDict[str, list[Attachment]] = OrderedDict()
+        self._rendered: LRUCache[str, list[Attachment]] = LRUCache(limits.INVOICES_MAILED_KEPT)
         self._task: asyncio.Task[None] | None = None
         self._per_mail_s = deque([_PER_MAIL_S] * _TIMED_BATCHES, maxlen=_TIMED_BATCHES)
 
@@ -141,8 +143,6 @@ class InvoiceAttachments:
                 if self._waiting.pop(request.notice, None) is not None:
                     self._rendered[request.notice] = attachments
             self._per_mail_s.append(max(_PER_MAIL_S, (clock() - began_s - _STARTUP_S) / len(batch)))
-            while len(self._rendered) > limits.INVOICES_MAILED_KEPT:
-                self._rendered.popitem(last=False)
 
     async def _render_batch(self, batch: Sequence[_RenderRequest]) -> list[list[Attachment]]:
         """Return the attachments of each mail. If the batch fails, each invoice is retried alone."""

@@ -15,6 +15,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from cachetools import LRUCache
+
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
@@ -70,8 +72,10 @@ class PastAttendees:
         self._notification = notification
         self._people = people
         self._hashes = AddressHashes.from_secret(signer.secret)
-        # Maps event ids to (time of counting, result of `count`), the least recently used first.
-        self._count_cache: dict[tuple[str, ...], tuple[float, tuple[int, bool]]] = {}
+        # Maps event ids to (time of counting, result of `count`).
+        self._count_cache: LRUCache[tuple[str, ...], tuple[float, tuple[int, bool]]] = LRUCache(
+            _COUNT_CACHE_SIZE
+        )
 
     async def load_events(self, key: ApiKey, event: Event, ids: Sequence[str]) -> list[CachedEvent]:
         """Load past events, the latest first. Raises `Problem` for an event that the key cannot see, that is
@@ -142,11 +146,9 @@ class PastAttendees:
         """
         cache_key = tuple(cached_event.event.id for cached_event in (event, *past_events))
         now_s = self._clock.monotonic_s()
-        cached = self._count_cache.pop(cache_key, None)
+        cached = self._count_cache.get(cache_key)
         if cached is None or cached[0] + limits.PAST_ATTENDEE_COUNT_TTL_S < now_s:
             cached = now_s, await self._count_uncached(event, past_events)
-        if len(self._count_cache) >= _COUNT_CACHE_SIZE:
-            del self._count_cache[next(iter(self._count_cache))]
         self._count_cache[cache_key] = cached
         return cached[1]
 

@@ -15,6 +15,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from cachetools import LRUCache
+
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState, abandon_probe
 from veltrix.notification.retry import TargetChange, target_change
@@ -58,8 +60,8 @@ class CircuitBreakers:
     _targets: dict[str, Target] = field(default_factory=dict)
     """The targets of `_stored` with the unwritten `_changes` applied, by name."""
     _changes: dict[str, list[TargetChange]] = field(default_factory=dict)
-    _latency_s: dict[str, float] = field(default_factory=dict)
-    """The moving average of each target's latency, the least recently used target first."""
+    _latency_s: LRUCache[str, float] = field(default_factory=lambda: LRUCache(_LATENCIES_MAX))
+    """The moving average of each target's latency."""
     _refreshed_s: float = -limits.TARGETS_FRESH_S
     """The monotonic time of the last refresh. The default makes the targets stale at startup."""
 
@@ -186,9 +188,7 @@ class CircuitBreakers:
         self._changes.setdefault(name, []).append(change)
 
     def _record_latency(self, name: str, seconds: float) -> None:
-        average_s = self._latency_s.pop(name, seconds)
-        if len(self._latency_s) >= _LATENCIES_MAX:
-            del self._latency_s[next(iter(self._latency_s))]
+        average_s = self._latency_s.get(name, seconds)
         self._latency_s[name] = average_s + _LATEST_WEIGHT * (seconds - average_s)
 
 

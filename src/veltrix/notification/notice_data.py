@@ -12,11 +12,11 @@ address. A ticket (in `registration.seats`) has its own `box` if its attendee ha
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from cachetools import LRUCache
 from msgspec import UNSET
 
 from veltrix.domain import limits
@@ -129,13 +129,9 @@ class RecentFacts:
     """
 
     def __init__(self, max_size: int = limits.NOTICE_RECENT_MAX) -> None:
-        self._max_size = max_size
-        # An OrderedDict, because a plain dict scans past deleted slots to find its oldest entry.
-        self._cache: OrderedDict[str, NumberedFact] = OrderedDict()
+        self._cache: LRUCache[str, NumberedFact] = LRUCache(max_size)
 
     def put(self, notice: str, numbered: NumberedFact) -> None:
-        if len(self._cache) >= self._max_size:
-            self._cache.popitem(last=False)
         self._cache[notice] = numbered
 
     def take(self, notice: str) -> NumberedFact | None:

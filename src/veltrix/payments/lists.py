@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import msgspec
+from cachetools import LRUCache
 from msgspec import UNSET, UnsetType
 
 from veltrix.commands.buyers import previous_holders
@@ -70,8 +71,10 @@ class PaymentListOperations:
         self._queries = queries
         self._vault = vault
         self._orders = orders
-        # An LRU cache by event id: the journal position read so far, and the rows found up to it.
-        self._journal_cache: dict[str, tuple[RowPosition | None, list[JournalRow]]] = {}
+        # By event id: the journal position read so far, and the rows found up to it.
+        self._journal_cache: LRUCache[str, tuple[RowPosition | None, list[JournalRow]]] = LRUCache(
+            limits.SEARCHED_EVENTS_MAX
+        )
 
     @Operation(
         "GET",
@@ -149,8 +152,6 @@ class PaymentListOperations:
             if isinstance(entry, Entry) and entry.kind in CASH_SIGNS and entry.kind is not EntryKind.PAYMENT:
                 rows.append(journal_row)
         self._journal_cache[event.id] = position, rows
-        if len(self._journal_cache) > limits.SEARCHED_EVENTS_MAX:
-            del self._journal_cache[next(iter(self._journal_cache))]
         return sorted(rows, key=lambda journal_row: journal_row.cash_position, reverse=True)
 
     async def _only_in_journal(self, event: Event) -> list[Movement]:

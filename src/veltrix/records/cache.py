@@ -4,12 +4,13 @@ caches return the last known value, so nothing personal belongs in them."""
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from dataclasses import dataclass
 from math import inf
 from typing import Generic, TypeVar
+
+from cachetools import LRUCache
 
 from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
@@ -41,8 +42,7 @@ class FallbackCache(Generic[K, T]):
         self._read = read
         self._now_s = clock.monotonic_s
         self._fresh_s = fresh_s
-        self._max_entries = max_entries
-        self._entries: OrderedDict[K, _Entry[T]] = OrderedDict()
+        self._entries: LRUCache[K, _Entry[T]] = LRUCache(max_entries)
         self._reads: dict[K, asyncio.Task[T]] = {}
 
     async def get(self, key: K) -> T:
@@ -74,7 +74,7 @@ class FallbackCache(Generic[K, T]):
         """Store a value that is used only if the next read fails. A fresh value stays."""
         entry = self._entries.get(key)
         if entry is None or entry.until_s <= self._now_s():
-            self._store(key, _Entry(value, -inf))
+            self._entries[key] = _Entry(value, -inf)
 
     def invalidate(self, key: K) -> None:
         """Drop a value, and the result of a shared read in progress."""
@@ -105,14 +105,8 @@ class FallbackCache(Generic[K, T]):
             if is_current:
                 del self._reads[key]
         if is_current or not is_shared:
-            self._store(key, _Entry(value, until_s))
+            self._entries[key] = _Entry(value, until_s)
         return value
-
-    def _store(self, key: K, entry: _Entry[T]) -> None:
-        self._entries[key] = entry
-        self._entries.move_to_end(key)
-        if len(self._entries) > self._max_entries:
-            self._entries.popitem(last=False)
 
 
 async def _result_of(task: asyncio.Task[T]) -> T:

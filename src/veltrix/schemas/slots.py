@@ -10,6 +10,7 @@ from functools import cache
 from typing import Annotated
 
 import msgspec
+from cachetools import LRUCache
 from msgspec import Meta
 
 from veltrix.domain import limits
@@ -91,16 +92,14 @@ class SlotLists:
     """
 
     def __init__(self) -> None:
-        self._lists: dict[str, tuple[EventView, bytes]] = {}
+        self._lists: LRUCache[str, tuple[EventView, bytes]] = LRUCache(limits.SLOT_LISTS_CACHED)
 
     def encoded(self, view: EventView) -> bytes:
-        cached_view, body = self._lists.pop(view.event.id, (None, b""))
+        cached_view, body = self._lists.get(view.event.id, (None, b""))
         if cached_view is None or (cached_view.event, cached_view.slots_taken) != (
             view.event,
             view.slots_taken,
         ):
             body = msgspec.json.encode(slots_out(view))
         self._lists[view.event.id] = view, body
-        if len(self._lists) > limits.SLOT_LISTS_CACHED:
-            del self._lists[next(iter(self._lists))]
         return body

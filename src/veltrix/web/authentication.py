@@ -7,9 +7,10 @@ import base64
 import hashlib
 import hmac
 import re
-from collections import OrderedDict
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
+
+from cachetools import LRUCache
 
 from veltrix.domain.identifiers import KEY
 from veltrix.ports.access import Access, ApiKey, Scope
@@ -68,7 +69,7 @@ class Authenticator:
     def __init__(self, access: Access, clock: Clock) -> None:
         self._access = access
         self._clock = clock
-        self._cache: OrderedDict[str, _CachedKey] = OrderedDict()
+        self._cache: LRUCache[str, _CachedKey] = LRUCache(_CACHED_KEYS_MAX)
 
     async def identify(self, request: HttpRequest) -> ApiKey | None:
         """The request's API key, or None without an Authorization header. Raises `Problem` unauthorized."""
@@ -102,8 +103,6 @@ class Authenticator:
         self._cache.pop(key_id, None)
         if api_key is not None:
             self._cache[key_id] = _CachedKey(api_key, now_s + _CACHE_TTL_S, now_s)
-            if len(self._cache) > _CACHED_KEYS_MAX:
-                self._cache.popitem(last=False)
         return api_key
 
 

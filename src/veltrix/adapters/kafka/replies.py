@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 import msgspec
+from cachetools import LRUCache
 from confluent_kafka import KafkaException, Message, TopicPartition
 
 from veltrix.adapters.kafka.settings import (
@@ -51,7 +52,7 @@ class KafkaReplies:
         self._incarnation = os.urandom(8).hex().encode()
         self._receive: Callable[[Sequence[Reply]], None] | None = None
         self._closed = False
-        self._destinations: dict[str, tuple[int, bytes] | None] = {}
+        self._destinations: LRUCache[str, tuple[int, bytes] | None] = LRUCache(_DESTINATION_CACHE_MAX)
         self._probe_received = asyncio.Event()
         self._client = self._new_client()
         self._consumer: PolledConsumer[list[bytes]] | None = None
@@ -131,8 +132,6 @@ class KafkaReplies:
     def _destination(self, reply_to: str) -> tuple[int, bytes] | None:
         """Parse an address into (partition, incarnation), or return None if it is invalid."""
         if reply_to not in self._destinations:
-            if len(self._destinations) >= _DESTINATION_CACHE_MAX:
-                self._destinations.clear()
             slot, _, incarnation = reply_to.partition(".")
             is_valid = slot.isascii() and slot.isdecimal() and len(slot) < 8 and int(slot) < self._partitions
             self._destinations[reply_to] = (

@@ -11,6 +11,8 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any, Final
 
+from cachetools import LRUCache
+
 from veltrix.adapters.postgres.commit import (
     COMMIT,
     COMMIT_WITH_GUESTS,
@@ -149,7 +151,7 @@ class PostgresLedger(PostgresQueries):
     def __init__(self, postgres: Postgres, *, clock: Clock | None = None) -> None:
         super().__init__(postgres)
         self._clock = clock
-        self._stored_events: dict[str, Event] = {}
+        self._stored_events: LRUCache[str, Event] = LRUCache(limits.EVENTS_CACHED)
 
     async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Become the owner of a partition under a term; ends the previous owner's session if that blocks."""
@@ -280,5 +282,3 @@ class PostgresLedger(PostgresQueries):
         """Cache the committed events, so that later batches need not send unchanged events again."""
         for row in changes.events:
             self._stored_events[row.event.id] = row.event
-        while len(self._stored_events) > limits.EVENTS_CACHED:
-            del self._stored_events[next(iter(self._stored_events))]

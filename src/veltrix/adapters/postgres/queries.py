@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import AsyncGenerator, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
+
+from cachetools import LRUCache
 
 from veltrix.adapters.postgres.rows import (
     ASSIGNS_HOLDER,
@@ -35,8 +37,6 @@ from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead
 from veltrix.ports.queries import EventView, Filter, Mention, pool_views
-
-_Cached = TypeVar("_Cached")
 
 SCAN_ROWS: Final = 500
 """Rows that a scan reads before it lets other tasks run: a few milliseconds of work."""
@@ -211,8 +211,8 @@ class PostgresQueries:
 
     def __init__(self, postgres: Postgres) -> None:
         self._postgres = postgres
-        self._events: dict[str, Event] = {}
-        self._views: dict[str, EventView] = {}
+        self._events: LRUCache[str, Event] = LRUCache(limits.EVENTS_CACHED)
+        self._views: LRUCache[str, EventView] = LRUCache(limits.EVENTS_CACHED)
         self._closed = False
 
     async def event(self, event: str) -> EventView | None:
@@ -410,7 +410,7 @@ class PostgresQueries:
         uses = decode_code_uses(row[12])
         waiting_addons = json.loads(addons or "{}")
         view = EventView(event, pools, waiting, row[1], next_offset, uses, waiting_addons, slots_taken)
-        _cache_put(self._views, event.id, view)
+        self._views[event.id] = view
         return view
 
     def _decode_event(self, row: Sequence[Any]) -> Event:
@@ -419,13 +419,5 @@ class PostgresQueries:
         if cached is not None and (cached.version, cached.changed_ms) == (row[5], row[8]):
             return cached
         event = event_of(row)
-        _cache_put(self._events, event.id, event)
+        self._events[event.id] = event
         return event
-
-
-def _cache_put(cache: dict[str, _Cached], key: str, value: _Cached) -> None:
-    """Cache a value, and drop the oldest ones when there are too many."""
-    cache.pop(key, None)
-    if len(cache) >= limits.EVENTS_CACHED:
-        del cache[next(iter(cache))]
-    cache[key] = value

@@ -14,6 +14,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, Self
 
+from cachetools import LRUCache
+
 from veltrix.adapters.sqlite import commit as batches
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.database import Database, Synchronous, check_version
@@ -166,7 +168,7 @@ class SqliteLedger(SqliteQueries):
         super().__init__(Snapshots(database))
         self._clock = clock
         self._writer = None if database.read_only else Writer(database)
-        self._committed_events: dict[str, Event] = {}
+        self._committed_events: LRUCache[str, Event] = LRUCache(limits.EVENTS_CACHED)
         # Bloom filters that rule out unknown commands and people without a query.
         self._key_filters = LedgerKeyFilters(self._blocks, self._unindexed)
         self._monotonic_origin_ms = clock.now_ms() - round(clock.monotonic_s() * 1000)
@@ -370,8 +372,6 @@ class SqliteLedger(SqliteQueries):
     def _cache_events(self, changes: Changes) -> None:
         for row in changes.events:
             self._committed_events[row.event.id] = row.event
-        while len(self._committed_events) > limits.EVENTS_CACHED:
-            del self._committed_events[next(iter(self._committed_events))]
 
 
 def _insert_partition(

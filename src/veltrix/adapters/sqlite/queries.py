@@ -19,7 +19,9 @@ import json
 import sqlite3
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import closing
-from typing import Any, Final, TypeVar
+from typing import Any, Final
+
+from cachetools import LRUCache
 
 from veltrix.adapters.sql.event_selection import EventSelection
 from veltrix.adapters.sqlite.blocks import Blocks
@@ -50,8 +52,6 @@ from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead, Term
 from veltrix.ports.queries import EventView, Filter, Mention, pool_views
-
-_Value = TypeVar("_Value")
 
 SCAN_ROWS: Final = 500
 """Rows that a scan reads before it lets other tasks run: a few milliseconds of work."""
@@ -210,8 +210,8 @@ class SqliteQueries:
         self._snapshots = snapshots
         self._blocks = Blocks()
         self._unindexed = UnindexedDecisions()
-        self._events: dict[str, Event] = {}
-        self._views: dict[str, EventView] = {}
+        self._events: LRUCache[str, Event] = LRUCache(limits.EVENTS_CACHED)
+        self._views: LRUCache[str, EventView] = LRUCache(limits.EVENTS_CACHED)
 
     async def event(self, event: str) -> EventView | None:
         """Return an event with its counts. The view is cached until the partition's next batch."""
@@ -445,7 +445,7 @@ class SqliteQueries:
         view = EventView(
             event, pools, waiting, row[1], next_offset, decode_code_uses(row[12]), addons, slots_taken
         )
-        _put_in_cache(self._views, event.id, view)
+        self._views[event.id] = view
         return view
 
     def _decode_event(self, row: tuple[Any, ...]) -> Event:
@@ -454,7 +454,7 @@ class SqliteQueries:
         if cached is not None and (cached.version, cached.changed_ms) == (row[5], row[8]):
             return cached
         event = event_of(row)
-        _put_in_cache(self._events, event.id, event)
+        self._events[event.id] = event
         return event
 
     def _registrations_of_person(self, wanted: Filter, after: int) -> list[Registration]:
@@ -476,14 +476,6 @@ def pools_of(connection: sqlite3.Connection, event: Event) -> list[tuple[str, in
     """Return (key, capacity, taken) for each capacity pool, in the order of the event's specification."""
     rows: dict[str, tuple[str, int, int]] = {row[0]: row for row in connection.execute(_POOLS, (event.id,))}
     return [rows[key] for key in pool_capacities(event.spec) if key in rows]
-
-
-def _put_in_cache(cache: dict[str, _Value], key: str, value: _Value) -> None:
-    """Cache a value, and drop the oldest ones when there are too many."""
-    cache.pop(key, None)
-    if len(cache) >= limits.EVENTS_CACHED:
-        del cache[next(iter(cache))]
-    cache[key] = value
 
 
 def head_of(row: tuple[Any, ...]) -> PartitionHead:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from cachetools import LRUCache
+
 from veltrix.domain import limits
 from veltrix.ports.branding import NO_BRANDING, Branding, Brandings
 from veltrix.ports.notification.notices import Notice
@@ -15,7 +17,9 @@ class MailBrandings:
     """A cache of brandings by organizer and event id. `prepare` fills it, so that `find` needs no I/O."""
 
     source: Brandings | None = None
-    _cache: dict[tuple[str, str], Branding] = field(default_factory=dict)
+    _cache: LRUCache[tuple[str, str], Branding] = field(
+        default_factory=lambda: LRUCache(limits.BRANDINGS_CACHED)
+    )
 
     @classmethod
     def of(cls, organizer: str, event: str, branding: Branding) -> MailBrandings:
@@ -29,11 +33,7 @@ class MailBrandings:
         if self.source is None:
             return
         for cache_key in {(notice.organizer, notice.event) for notice in notices}:
-            branding = await self.source.find(*cache_key)
-            self._cache.pop(cache_key, None)
-            self._cache[cache_key] = branding
-            if len(self._cache) > limits.BRANDINGS_CACHED:
-                del self._cache[next(iter(self._cache))]
+            self._cache[cache_key] = await self.source.find(*cache_key)
 
     def find(self, organizer: str, event: str) -> Branding:
         """Return the event's cached branding, or `NO_BRANDING`."""

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
+from cachetools import LRUCache
 from markupsafe import escape
 
 from veltrix.domain.mail.kinds import NoticeKind
@@ -67,7 +68,7 @@ class BuiltInTexts:
     """The templates of every kind of notice and language. In file names, `{}` stands for txt or html."""
 
     def __init__(self) -> None:
-        self._rendered: dict[tuple[object, ...], tuple[str, str, str]] = {}
+        self._rendered: LRUCache[tuple[object, ...], tuple[str, str, str]] = LRUCache(_CACHE_SIZE)
         self._loaded = False
 
     def load(self) -> None:
@@ -114,8 +115,6 @@ class BuiltInTexts:
         key = (path, language, *event_values, *template_values.values())
         rendered = self._rendered.get(key)
         if rendered is None:
-            if len(self._rendered) >= _CACHE_SIZE:
-                self._rendered.clear()
             template_values |= _blanks((*event_values, *blank_names))
             rendered = self._rendered[key] = render_template(path, "notice.{}.j2", language, template_values)
         subject, plain, html = rendered

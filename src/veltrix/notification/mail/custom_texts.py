@@ -14,6 +14,7 @@ from functools import cached_property
 from html import escape
 from typing import Any, Final
 
+from cachetools import LRUCache
 from jinja2 import Template
 from markupsafe import Markup
 
@@ -234,8 +235,8 @@ class CustomTextCache:
         self._revision: int | None = None
         # Each organizer's stored templates, by (kind of mail, language tag).
         self._by_organizer: dict[str, dict[tuple[str, str], NoticeTemplate]] = {}
-        self._compiled: dict[tuple[str, str, str, int, int], CustomText | None] = {}
-        self._lookups: dict[tuple[str, str, str, str], CustomText | None] = {}
+        self._compiled: LRUCache[tuple[str, str, str, int, int], CustomText | None] = LRUCache(_COMPILED_MAX)
+        self._lookups: LRUCache[tuple[str, str, str, str], CustomText | None] = LRUCache(_LOOKUPS_MAX)
 
     async def prepare(self, organizers: Iterable[str]) -> None:
         """Load the organizers' templates unless the cache is current. Storage errors propagate."""
@@ -265,8 +266,6 @@ class CustomTextCache:
             return None
         key = (organizer, kind, locale, default)
         if key not in self._lookups:
-            if len(self._lookups) >= _LOOKUPS_MAX:
-                self._lookups.clear()  # recipients choose their locale, so there may be very many
             self._lookups[key] = self.best(templates.values(), kind, locale, default)
         return self._lookups[key]
 
@@ -289,8 +288,6 @@ class CustomTextCache:
         # The key includes the creation time, because versions restart at 1 when a template is recreated.
         key = (template.organizer, template.kind, template.locale, template.version, template.created_ms)
         if key not in self._compiled:
-            if len(self._compiled) >= _COMPILED_MAX:
-                del self._compiled[next(iter(self._compiled))]
             draft = Draft(template.kind, template.locale, template.subject, template.text, template.html)
             try:
                 self._compiled[key] = CustomText(draft)

@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from urllib.parse import quote
 
+from cachetools import LRUCache
 from msgspec import UNSET
 
 from veltrix.domain import limits
@@ -126,10 +127,10 @@ class Renderer:
     messages: MessageTexts = field(default_factory=MessageTexts)
     brandings: MailBrandings = field(default_factory=MailBrandings)
     # The keys of both caches start with the id and the version of the event.
-    _templates: dict[tuple[str, int, Variant, CustomText | None, Branding], PreparedTemplate] = field(
-        default_factory=dict
+    _templates: LRUCache[tuple[str, int, Variant, CustomText | None, Branding], PreparedTemplate] = field(
+        default_factory=lambda: LRUCache(_TEMPLATES_MAX)
     )
-    _locales: dict[tuple[str, int, str], str] = field(default_factory=dict)
+    _locales: LRUCache[tuple[str, int, str], str] = field(default_factory=lambda: LRUCache(_LOCALES_MAX))
 
     def __post_init__(self) -> None:
         self._addresses = AddressHashes.from_secret(self.signer.secret)
@@ -267,8 +268,6 @@ class Renderer:
         key = (event.id, event.version, locale)
         resolved = self._locales.get(key)
         if resolved is None:
-            if len(self._locales) >= _LOCALES_MAX:
-                self._locales.clear()  # recipients choose their locale, so there may be very many
             resolved = self._locales[key] = locale_of(event, locale)
         return resolved
 
@@ -285,8 +284,6 @@ class Renderer:
                 if variant.kind is NoticeKind.MESSAGE:
                     raise UnrenderableMail(f"the message's {fault}") from None
                 template = PreparedTemplate(self.texts, event, variant, self.sender, branding=branding)
-            if len(self._templates) >= _TEMPLATES_MAX:
-                del self._templates[next(iter(self._templates))]
             self._templates[key] = template
         return template
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from math import inf
+
+from cachetools import LRUCache
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
@@ -25,7 +26,7 @@ class OrganizerAccounts:
     def __init__(self, queries: Queries, clock: Clock) -> None:
         self._queries = queries
         self._clock = clock
-        self._cache = OrderedDict[str, tuple[float, frozenset[str]]]()
+        self._cache: LRUCache[str, tuple[float, frozenset[str]]] = LRUCache(limits.OWN_ACCOUNTS_CACHED_MAX)
 
     async def ibans(self, event: Event) -> frozenset[str]:
         """Return the organizer's IBANs.
@@ -41,7 +42,4 @@ class OrganizerAccounts:
         query = EventQuery(organizer, having=EventTrait.BANK_ACCOUNT, distinct=True)
         ibans = frozenset([organizer_iban(view.event) async for view in find_events(self._queries, query)])
         self._cache[organizer] = self._clock.monotonic_s() + limits.OWN_ACCOUNTS_FRESH_S, ibans
-        self._cache.move_to_end(organizer)
-        if len(self._cache) > limits.OWN_ACCOUNTS_CACHED_MAX:
-            self._cache.popitem(last=False)
         return ibans

@@ -8,11 +8,12 @@ even a form's idempotency key.
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final, NamedTuple
+
+from cachetools import LRUCache
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
@@ -54,10 +55,12 @@ class PageCache:
     def __init__(self, clock: Clock, public_url: str, max_bytes: int = limits.PAGE_CACHE_MAX_BYTES) -> None:
         self._clock = clock
         self._public_path = PublicPath(public_url)
-        self._max_bytes = max_bytes
-        self._entries: OrderedDict[_Key, _Entry] = OrderedDict()
+        self._entries: LRUCache[_Key, _Entry] = LRUCache(max_bytes, lambda entry: entry.size)
         self._rendering: dict[_Key, asyncio.Event] = {}
-        self.size = 0
+
+    @property
+    def size(self) -> float:
+        return self._entries.currsize
 
     async def respond(
         self,
@@ -86,7 +89,6 @@ class PageCache:
             and entry.sources == sources
         ):
             entry.sources = sources  # identical objects compare faster than equal ones
-            self._entries.move_to_end(key)
         else:
             entry = await self._render(key, render, sources, now_ms)
         # Proxies round to seconds and may keep a page one second longer. Browsers always revalidate.
@@ -106,14 +108,12 @@ class PageCache:
         headers = [header for header in response.headers if header[0] != b"vary"]
         content = SharedContent(response.body, response.content_type, [*headers, _VARY], BROTLI_QUICK)
         if (previous := self._entries.pop(key, None)) is not None:
-            self.size -= previous.size
             content = previous.content if previous.content.is_same_as(content) else content
         size = 2 * len(content.body) + sum(map(len, key)) + _ENTRY_BYTES  # with both compressed copies
         sale_changes_ms = next_sale_change_ms(page.events, now_ms)
-        entry = self._entries[key] = _Entry(content, sources, now_ms, sale_changes_ms, size)
-        self.size += size
-        while self.size > self._max_bytes:
-            self.size -= self._entries.popitem(last=False)[1].size
+        entry = _Entry(content, sources, now_ms, sale_changes_ms, size)
+        if size <= self._entries.maxsize:
+            self._entries[key] = entry
         return entry
 
 

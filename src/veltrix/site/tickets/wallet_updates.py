@@ -17,6 +17,7 @@ from collections.abc import Callable, Set
 from typing import Final, NamedTuple
 
 import msgspec
+from cachetools import LRUCache
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
@@ -130,7 +131,7 @@ class WalletUpdates:
             retries,
             concurrency=limits.WALLET_UPDATES_AT_ONCE,
         )
-        self._uploaded_hashes: dict[str, str] = {}
+        self._uploaded_hashes: LRUCache[str, str] = LRUCache(limits.EVENTS_CACHED)
         """Hashes of the event objects that this process has uploaded to Google, by their Google ids."""
 
     def update_service(self, content: WalletPassContent) -> WalletUpdateService | None:
@@ -346,8 +347,6 @@ class WalletUpdates:
                 await self.google_client.put(kind, google_object)
             if not index:
                 self._uploaded_hashes[google_object["id"]] = content_hash
-                if len(self._uploaded_hashes) > limits.EVENTS_CACHED:
-                    del self._uploaded_hashes[next(iter(self._uploaded_hashes))]
 
     async def _expires_ms(self, event: str) -> int:
         """Return when an event's records expire: once the event can no longer be rescheduled."""
