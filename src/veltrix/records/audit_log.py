@@ -1,7 +1,7 @@
 """The audit log: records every successful change that an API key or a console member makes.
 
 Handlers are wrapped, so they need not report their changes. The changed object (the target) is taken from the
-request's path. If the path has none, as when an object is created, the first id in the JSON response is used.
+request's path. If the path has none, as when an object is created, it is taken from the response's value.
 Requests do not wait for the log: changes are buffered and stored in batches a moment later.
 """
 
@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Awaitable
 from dataclasses import dataclass
 from itertools import count
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
 import msgspec
 
@@ -25,14 +25,17 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
 from veltrix.records.actors import ActorDirectory
 from veltrix.records.store import Record, RecordStore
+from veltrix.schemas.registration_responses import CheckedIn, Place, Undecided
 from veltrix.web.headers import REPLAYED
 from veltrix.web.operations import Operation
-from veltrix.web.requests import HttpRequest, HttpResponse, Sendable
+from veltrix.web.problems import DecisionRef
+from veltrix.web.requests import HttpRequest, HttpResponse, JsonResponse, Sendable
 
 if TYPE_CHECKING:  # only needed for annotations
     from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
+_Value = TypeVar("_Value")
 
 KIND: Final = "audit"
 CHECK_IN: Final = "checkIn"
@@ -67,14 +70,9 @@ _UNAUDITED_OPERATIONS: Final = (
 )
 """Operations that change nothing for others, or that add their own entries. Drafts are saved while the user
 types."""
-_HEAD_BYTES: Final = 2_000
-"""Only the start and the end of a response are buffered. That is not valid JSON, hence the patterns below."""
-_TAIL_BYTES: Final = 300
-_ID: Final = re.compile(rb'"(?:id|registration)":"([a-z]{2,4}_[0-9a-f]{32})"')
-_EVENT: Final = re.compile(rb'"event":"(evt_[0-9a-f]{32})"')
-# The position, in the command log, of the command that made the change.
-_DECISION: Final = re.compile(rb'"decision":\{"partition":(\d+),"offset":(\d+)')
-_UNDECIDED: Final = b'{"status":"undecided"'
+_ID: Final = re.compile(r"[a-z]{2,4}_[0-9a-f]{32}")
+_RESOURCE_FIELDS: Final = ("registration", "endpoint", "key", "member", "message")
+"""The fields in which a response may wrap the resource that was changed."""
 
 
 class AuditLogRecord(msgspec.Struct, omit_defaults=True):
@@ -95,7 +93,7 @@ class AuditLogRecord(msgspec.Struct, omit_defaults=True):
 
 @dataclass(frozen=True, slots=True)
 class _PendingChange:
-    """A change that is not stored yet. `body` has the beginning and the end of the response body."""
+    """A change that is not stored yet."""
 
     number: int
     """A counter that orders this process's changes, and keeps a record's id the same if a write is
@@ -108,7 +106,8 @@ class _PendingChange:
     at_ms: int
     target: str
     event: str
-    body: bytes
+    decision: DecisionRef | Place | None
+    """A `Place` if the command is not decided yet."""
 
 
 class AuditLog:
@@ -143,25 +142,41 @@ class AuditLog:
 
         return msgspec.structs.replace(operation, handler=dispatch)
 
-    def add(self, operation: str, key: ApiKey, target: str = "", event: str = "", body: bytes = b"") -> None:
-        """Record a change. An empty `target` or `event` is extracted from the response `body`."""
+    def add(
+        self,
+        operation: str,
+        key: ApiKey,
+        target: str = "",
+        event: str = "",
+        decision: DecisionRef | Place | None = None,
+    ) -> None:
+        """Record a change."""
         if len(self._pending) >= limits.AUDIT_WAITING_MAX:
             self._pending.popleft()
             self._dropped_count += 1
         now_ms = self._ports.clock.now_ms()
         self._pending.append(
-            _PendingChange(next(self._numbers), operation, key.organizer, key.id, now_ms, target, event, body)
+            _PendingChange(
+                next(self._numbers), operation, key.organizer, key.id, now_ms, target, event, decision
+            )
         )
         self._wake.set()
 
     def _add_from_response(self, request: HttpRequest, operation: str, response: Sendable) -> None:
-        body = b""
-        if isinstance(response, HttpResponse):
-            if REPLAYED in response.headers:
-                return  # a retry, which changed nothing
-            body = response.body[:_HEAD_BYTES] + response.body[_HEAD_BYTES:][-_TAIL_BYTES:]
-        target = "/".join(request.params[name] for name in _TARGET_PARAMS if name in request.params)
-        self.add(operation, request.organizer_key, target, request.params.get("event", ""), body)
+        if isinstance(response, HttpResponse) and REPLAYED in response.headers:
+            return  # a retry, which changed nothing
+        value = response.value if isinstance(response, JsonResponse) else None
+        # One operation does both, so only its response shows that a check-in was undone.
+        if operation == CHECK_IN and isinstance(value, CheckedIn) and value.checked_in_at is None:
+            operation = UNDO_CHECK_IN
+        target, event = _target_and_event(value)
+        self.add(
+            operation,
+            request.organizer_key,
+            "/".join(request.params[name] for name in _TARGET_PARAMS if name in request.params) or target,
+            request.params.get("event", event),
+            value.decision if isinstance(value, Undecided) else _field(value, DecisionRef, "decision"),
+        )
 
     async def run(self) -> None:
         """Flush the buffer after each change, until cancelled."""
@@ -193,25 +208,36 @@ class AuditLog:
                     self._pending.popleft()
 
     async def _build_record(self, change: _PendingChange, name: str) -> Record[AuditLogRecord]:
-        target, event, operation = change.target, change.event, change.operation
-        if not target and (match := _ID.search(change.body)):
-            target = match.group(1).decode()
+        target, event = change.target, change.event
         if target.startswith(EVENT):  # an id's prefix shows its type, and events have their own field
             target, event = "", target
-        if not event and (match := _EVENT.search(change.body)):
-            event = match.group(1).decode()
         if not event and target.startswith(REGISTRATION):
             registration = await self._ports.queries.registration(target)
             event = "" if registration is None else registration.event
-        decision = _DECISION.search(change.body)
-        # One operation does both, so only its response shows that a check-in was undone.
-        if operation == CHECK_IN and b'"checked_in_at":null' in change.body:
-            operation = UNDO_CHECK_IN
-        entry = AuditLogRecord(operation, change.by, name, target, pending=change.body.startswith(_UNDECIDED))
-        if decision is not None:
-            entry.decision = int(decision.group(1)), int(decision.group(2))
+        entry = AuditLogRecord(
+            change.operation, change.by, name, target, pending=isinstance(change.decision, Place)
+        )
+        if change.decision is not None:
+            entry.decision = change.decision.partition, change.decision.offset
         return self.records.new(
             change.organizer, f"{change.number:012}.{self._process_suffix}", entry, change.at_ms, event=event,
             about=target if target.startswith(REGISTRATION) else "",
             expires_ms=change.at_ms + limits.AUDIT_LOG_DAYS * limits.DAY_MS,
         )  # fmt: skip
+
+
+def _target_and_event(value: object) -> tuple[str, str]:
+    """Return the ids of the resource in a response and of its event; empty if the response has none."""
+    parts = _field(value, list, "parts")  # of a payment that was assigned to orders
+    resource = parts[0] if parts else _field(value, msgspec.Struct, *_RESOURCE_FIELDS) or value
+    job_params = _field(resource, dict, "order") or {}
+    target = _field(resource, str, "id", "registration") or ""
+    return target if _ID.fullmatch(target) else "", _field(resource, str, "event") or job_params.get(
+        "event", ""
+    )
+
+
+def _field(value: object, type_: type[_Value], *names: str) -> _Value | None:
+    """Return the first of these fields that has the type."""
+    fields = (getattr(value, name, None) for name in names)
+    return next((field for field in fields if isinstance(field, type_)), None)

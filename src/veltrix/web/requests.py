@@ -87,10 +87,12 @@ class HttpResponse:
         await send({"type": "http.response.body", "body": body})
 
 
+@dataclass(slots=True)
 class JsonResponse(HttpResponse, Generic[T]):
     """A response whose body is a `T` in JSON."""
 
-    __slots__ = ()
+    value: T | None = None
+    """The body before its encoding."""
 
 
 Created: TypeAlias = Annotated[JsonResponse[T], 201]
@@ -584,7 +586,7 @@ def parse_msgspec_error(message: str) -> FieldFault:
 
 
 def json_response(value: T, status: int = 200, headers: Headers | None = None) -> JsonResponse[T]:
-    return JsonResponse(status, _encoder.encode(value), headers if headers is not None else [])
+    return JsonResponse(status, _encoder.encode(value), headers if headers is not None else [], value=value)
 
 
 def created_response(value: T, location: str) -> Created[T]:

@@ -444,10 +444,8 @@ class BookingActions:
         if not isinstance(result, DecidedCommand):
             raise Problem("overloaded")
         if not by_registrant and result.decision.outcome is Outcome.ACCEPTED and not result.replayed:
-            audit_detail = msgspec.json.encode({"decision": decision_ref(result.decision)})
-            self._audit_log.add(
-                params.operation, context.key, registration.id, registration.event, audit_detail
-            )
+            decision = decision_ref(result.decision)
+            self._audit_log.add(params.operation, context.key, registration.id, registration.event, decision)
         return result
 
 

@@ -301,9 +301,9 @@ class EmailSync:
         if not isinstance(result, DecidedCommand) or result.decision.outcome is not Outcome.ACCEPTED:
             raise Problem("overloaded")
         if not by_registrant and not result.replayed:
-            audit_detail = msgspec.json.encode({"decision": decision_ref(result.decision)})
+            decision = decision_ref(result.decision)
             self._audit_log.add(
-                "changeRegistration", context.key, registration.id, registration.event, audit_detail
+                "changeRegistration", context.key, registration.id, registration.event, decision
             )
         before_and_after = (
             None
