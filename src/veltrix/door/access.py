@@ -19,7 +19,7 @@ from contextlib import suppress
 from typing import Annotated, Final
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
@@ -36,6 +36,7 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.registration import Ports
 from veltrix.ports.system import Entropy
 from veltrix.records.actors import ActorDirectory
+from veltrix.records.creators import Creators
 from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.registration_requests import Key, check_line, parse_instant
 from veltrix.schemas.registration_responses import format_timestamp
@@ -72,6 +73,8 @@ class DoorLink(msgspec.Struct, omit_defaults=True):
     may_refund: bool = True
     follows_event: bool | None = None
     """Whether the expiry moves when the event is rescheduled. None in older links."""
+    created_by: str | UnsetType = UNSET
+    """Id of the member who created the link, directly or through a key."""
 
 
 class DoorDevice(msgspec.Struct, omit_defaults=True):
@@ -119,9 +122,9 @@ class DoorLinkIn(msgspec.Struct, forbid_unknown_fields=True):
     label: Annotated[str, Meta(max_length=limits.NAME_MAX_CHARS)] = ""
     lists: Annotated[list[Key], Meta(max_length=limits.CHECK_IN_LISTS_MAX)] = []
     expires_at: Annotated[str, Meta(max_length=40)] | None = None
-    all_dates: bool | msgspec.UnsetType = msgspec.UNSET
-    may_sell: bool | msgspec.UnsetType = msgspec.UNSET
-    may_refund: bool | msgspec.UnsetType = msgspec.UNSET
+    all_dates: bool | UnsetType = UNSET
+    may_sell: bool | UnsetType = UNSET
+    may_refund: bool | UnsetType = UNSET
 
 
 class DoorLinkOut(msgspec.Struct):
@@ -138,6 +141,7 @@ class DoorLinkOut(msgspec.Struct):
     all_dates: bool
     may_sell: bool
     may_refund: bool
+    created_by: str | UnsetType = UNSET
 
     @property
     def creator_name(self) -> str | None:
@@ -217,6 +221,7 @@ class DoorAccess:
         self._ports = ports
         self._settings = settings
         self._actors = actors
+        self._creators = Creators(ports, signer)
         self._tickets = tickets
         self._series = series
         self.links = RecordStore(ports.documents, signer, ports.entropy, "door_link", DoorLink)
@@ -313,15 +318,15 @@ class DoorAccess:
         request.result = link_id = _hashed_id(DOOR_LINK_PREFIX, secret)
         if sum(other.id != link_id for other in existing) >= limits.DOOR_LINKS_MAX:
             raise Problem("too_many_doors", params={"most": limits.DOOR_LINKS_MAX})
-        creator = await self._actors.name(key.id)
         link = DoorLink(
             body.label,
             body.lists,
             until_ms,
             secret,
-            made_by=creator,
+            made_by=await self._actors.name(key.id),
             series=series_id,
             follows_event=body.expires_at is None,
+            created_by=await self._creators.member_behind(key),
         )
         # Both rights are granted if the request leaves them out.
         link.may_sell, link.may_refund = body.may_sell is not False, body.may_refund is not False
@@ -608,6 +613,7 @@ class DoorAccess:
             bool(value.series),
             value.may_sell,
             value.may_refund,
+            value.created_by,
         )
 
     def _new_secret(self) -> str:

@@ -144,6 +144,7 @@ class EndpointOut(msgspec.Struct):
     created_at: str
     changed_at: str
     format: WebhookFormat
+    created_by: str | UnsetType = UNSET
 
 
 class EndpointPage(msgspec.Struct):

@@ -34,6 +34,7 @@ from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.settings import Endpoint, WebhookFormat
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock, Entropy
+from veltrix.records.creators import Creators
 from veltrix.web.headers import REPLAYED
 from veltrix.web.links import Links
 from veltrix.web.operations import WEBHOOKS, Operation
@@ -88,7 +89,9 @@ class WebhookOperations:
         links: Links,
         submitter: CommandSubmitter,
         notification_ports: NotificationPorts,
+        creators: Creators,
     ) -> None:
+        self._creators = creators
         self._links = links
         self._submitter = submitter
         self._notification_ports = notification_ports
@@ -114,6 +117,7 @@ class WebhookOperations:
         idempotency_id = request_id(organizer, request_identity)
         body_hash = self._links.fingerprint(fingerprint_content((_CREATE_ROUTE,), body))
         created = await self._service.create(organizer, idempotency_id, body_hash, body)
+        await self._creators.add(request.organizer_key, created.endpoint.id)
         request.result = created.endpoint.id
         return await self._response_with_secret(created)
 
@@ -134,7 +138,7 @@ class WebhookOperations:
     )
     async def list_endpoints(self, organizer: str) -> EndpointPage:
         endpoints = await self._notification_ports.notification_settings.endpoints(organizer)
-        return EndpointPage(await self._service.responses(endpoints))
+        return EndpointPage([await self._response(endpoint) for endpoint in endpoints])
 
     @Operation(
         "GET",
@@ -192,6 +196,7 @@ class WebhookOperations:
         """Remove an endpoint with its secrets. Unsent notices to it are dropped."""
         endpoint = await self._load(request)
         await self._notification_ports.notification_settings.remove_endpoint(endpoint.id)
+        await self._creators.remove(endpoint.organizer, endpoint.id)
 
     @Operation(
         "POST",
@@ -256,10 +261,12 @@ class WebhookOperations:
         return await self._service.find(request.organizer_key.organizer, request.params["endpoint"])
 
     async def _response(self, endpoint: Endpoint) -> EndpointOut:
-        return (await self._service.responses([endpoint]))[0]
+        (response,) = await self._service.responses([endpoint])
+        response.created_by = await self._creators.find(endpoint.organizer, endpoint.id)
+        return response
 
     async def _response_with_secret(self, created: EndpointWithSecret) -> JsonResponse[EndpointMade]:
-        body = EndpointMade((await self._service.responses([created.endpoint]))[0], created.secret)
+        body = EndpointMade(await self._response(created.endpoint), created.secret)
         headers = [(b"location", f"/v1/endpoints/{created.endpoint.id}".encode())]
         # The `REPLAYED` header is added only for a repeated request.
         return json_response(body, 201, headers + [REPLAYED] * created.replayed)

@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Annotated
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.ports.access import Access, ApiKey, Scope
 from veltrix.ports.system import Clock
+from veltrix.records.creators import Creators
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.authentication import API_KEY_BYTES, api_key_from
 from veltrix.web.operations import TEAM, Operation
@@ -31,6 +32,7 @@ class ApiKeyOut(msgspec.Struct):
     scopes: list[Scope]
     label: str
     created_at: str
+    created_by: str | UnsetType = UNSET
 
 
 class ApiKeyPage(msgspec.Struct):
@@ -48,9 +50,10 @@ class NewApiKey(msgspec.Struct):
 
 
 class ApiKeyOperations:
-    def __init__(self, access: Access, clock: Clock) -> None:
+    def __init__(self, access: Access, clock: Clock, creators: Creators) -> None:
         self._access = access
         self._clock = clock
+        self._creators = creators
 
     @Operation(
         "GET",
@@ -62,7 +65,7 @@ class ApiKeyOperations:
         returns="The complete list",
     )
     async def list_keys(self, request: HttpRequest) -> ApiKeyPage:
-        return ApiKeyPage([_api_key_out(key) for key in await self._keys(request)])
+        return ApiKeyPage([await self._response(key) for key in await self._keys(request)])
 
     @Operation(
         "POST",
@@ -83,8 +86,9 @@ class ApiKeyOperations:
         if all(existing.id != key.id for existing in keys):
             if len(keys) >= limits.API_KEYS_PER_ORGANIZER_MAX:
                 raise Problem("too_many_api_keys", params={"most": limits.API_KEYS_PER_ORGANIZER_MAX})
+            await self._creators.add(request.organizer_key, key.id)
             await self._access.add(key)
-        return NewApiKey(_api_key_out(key), secret)
+        return NewApiKey(await self._response(key), secret)
 
     async def _replay_creation(self, request: HttpRequest, body: ApiKeyIn) -> NewApiKey:
         """Answer a retried creation request with the same key and secret, unless the key was revoked."""
@@ -92,7 +96,7 @@ class ApiKeyOperations:
         stored = await self._access.find(key.id)
         if stored is None:
             raise Problem("unknown_api_key")
-        return NewApiKey(_api_key_out(stored), secret)
+        return NewApiKey(await self._response(stored), secret)
 
     def _requested_key(self, request: HttpRequest, body: ApiKeyIn) -> tuple[ApiKey, str]:
         """Derive the key and its secret from the request, so that a retry produces the same key."""
@@ -114,11 +118,12 @@ class ApiKeyOperations:
         if all(key.id != key_id for key in await self._keys(request)):
             raise Problem("unknown_api_key")
         await self._access.revoke(key_id)
+        await self._creators.remove(request.organizer_key.organizer, key_id)
 
     async def _keys(self, request: HttpRequest) -> list[ApiKey]:
         organizer = request.organizer_key.organizer
         return [key for key in await self._access.keys() if key.organizer == organizer]
 
-
-def _api_key_out(key: ApiKey) -> ApiKeyOut:
-    return ApiKeyOut(key.id, sorted(key.scopes), key.label, format_timestamp(key.created_ms))
+    async def _response(self, key: ApiKey) -> ApiKeyOut:
+        creator = await self._creators.find(key.organizer, key.id)
+        return ApiKeyOut(key.id, sorted(key.scopes), key.label, format_timestamp(key.created_ms), creator)

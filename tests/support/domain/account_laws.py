@@ -1,8 +1,8 @@
 """Asserts the invariants of a registration's account, and that its accounting journal rows add up to it.
 
 An account holds charges (amounts owed) and funds (money received). A pot says what money is assigned to, such
-as a price or a fee. A fact is one recorded change, with its journal rows. Older versions of the business
-rules store no account (`UNSET`), so the account is derived from the registration.
+as a price or a fee. Older versions of the business rules store no account (`UNSET`), so the account is
+derived from the registration.
 """
 
 from __future__ import annotations

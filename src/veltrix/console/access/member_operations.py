@@ -22,10 +22,11 @@ from veltrix.console.access.sign_in_mails import SignInMails
 from veltrix.console.common.sessions import Notifications, Profile, SignIns
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, SERIES, is_id
-from veltrix.ports.access import Scope
+from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.members import Member, Role
 from veltrix.ports.system import Clock
+from veltrix.records.creators import Creators
 from veltrix.schemas.registration_requests import Email, Name, check_email, check_line
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.operations import TEAM, Operation
@@ -103,6 +104,7 @@ class MemberHandlers:
         series_reader: SeriesReader,
         sign_ins: SignIns,
         mails: SignInMails,
+        creators: Creators,
     ) -> None:
         self._documents = documents
         self._clock = clock
@@ -111,6 +113,7 @@ class MemberHandlers:
         self._series_reader = series_reader
         self._sign_ins = sign_ins
         self._mails = mails
+        self._creators = creators
 
     @Operation(
         "GET",
@@ -220,7 +223,8 @@ class MemberHandlers:
         "removeMember",
         "Remove a member",
         TEAM,
-        "Signs them out everywhere, and deletes their passkeys.",
+        "Signs them out everywhere, and deletes their passkeys. API keys, check-in links and webhook "
+        "endpoints stay: revoke those whose `created_by` is the member, and review those without one.",
         scope=Scope.ADMIN,
         problems=("unknown_member", "last_owner"),
     )
@@ -253,8 +257,16 @@ class MemberHandlers:
         """Create the member's sign-in link unless it exists, and save the member id for `_replay_link`."""
         request.result, token = member.id, _link_token(request)
         if await self._sign_ins.find_valid_link(token) is None:
-            await self._sign_ins.create_delegated_link(request.organizer_key.id, member, token)
+            await self._sign_ins.create_delegated_link(
+                await self._link_creator(request.organizer_key), member, token
+            )
         return await self._link_out(member, token)
+
+    async def _link_creator(self, caller: ApiKey) -> str:
+        """Return the owner behind the caller. A key whose creator is no owner stands for itself."""
+        member_id = await self._creators.member_behind(caller)
+        member = await self._sign_ins.members.member(member_id) if member_id else None
+        return member.id if member and member.role is Role.OWNER else caller.id
 
     async def _replay_link(self, request: HttpRequest) -> SignInLink:
         """Rebuild the response for a retried request.

@@ -7,10 +7,15 @@ so the API enforces the permissions. If it rejects a form's values, the form is 
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final
 
+from msgspec import UNSET, UnsetType
+
 from veltrix.console.access.member_operations import MemberOut, MemberPage, SignInLink
+from veltrix.console.access.remaining_access import RemainingAccess, remaining_access
 from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import text_of
 from veltrix.console.common.member_events import menu_events, older_events_link
@@ -87,18 +92,18 @@ class TeamPages:
         path = f"/v1/members/{visitor.request.params['member']}"
         member = await visitor.api.read(MemberOut, path)
         action = fields.get("action")
-        if action == "remove" and not has_confirmed(fields):
-            return ask_confirmation(
-                visitor, None, fields, "remove_member", people=0, who=member.name or member.email
-            )
+        role, events = ("", []) if action else (fields.get("role", ""), _events_in(fields))
         try:
             if action == "link":
                 link = await visitor.api.call(SignInLink, "POST", f"{path}/links")
                 return visitor.page("sign_in_link.html", link=link, mailed=False)
+            remaining = await remaining_access(visitor.api, member, role, events)
+            if (action == "remove" or remaining) and not has_confirmed(fields):
+                return await _review_access(visitor, member, fields, remaining)
             if action == "remove":
                 await visitor.api.delete(path)
-                return visitor.redirect("/console/team", "member_removed")
-            await visitor.api.patch(path, {"role": fields.get("role", ""), "events": _events_in(fields)})
+            else:
+                await visitor.api.patch(path, {"role": role, "events": events})
         except Problem as problem:
             if problem.code in ("forbidden", "unknown_member"):
                 raise
@@ -106,11 +111,15 @@ class TeamPages:
             # errors.
             shown_fields = _fields_of(member) if action else fields
             return await _access_form(visitor, "member.html", shown_fields, problem, shown=member)
-        return visitor.redirect("/console/team", "saved")
+        for access in remaining:
+            if fields.get(access.path):
+                await access.revoke(visitor.api)
+        return visitor.redirect("/console/team", "member_removed" if action else "saved")
 
     @console_page("GET", "/keys", "keys", Scope.ADMIN)
     async def keys(self, visitor: Visitor) -> HttpResponse:
-        return visitor.page("keys.html", keys=(await visitor.api.read(ApiKeyPage, "/v1/keys")).items)
+        keys = await visitor.api.read(ApiKeyPage, "/v1/keys")
+        return visitor.page("keys.html", keys=keys.items, creators=await _creator_texts(visitor))
 
     @console_page("GET", "/keys/new", "newKey", Scope.ADMIN)
     async def new_key(self, visitor: Visitor) -> HttpResponse:
@@ -136,6 +145,31 @@ class TeamPages:
             if problem.code == "forbidden":
                 raise
             return _key_form(visitor, fields, problem)
+
+
+async def _review_access(
+    visitor: Visitor, member: MemberOut, fields: Fields, remaining: list[RemainingAccess]
+) -> HttpResponse:
+    """Ask to confirm a removal or demotion, and what to revoke with it."""
+    return visitor.page(
+        "remaining_access.html",
+        shown=member,
+        is_removal=fields.get("action") == "remove",
+        sent=fields,
+        remaining=[(access, await _find_event(visitor, access.event)) for access in remaining],
+        creators=await _creator_texts(visitor),
+    )
+
+
+async def _creator_texts(visitor: Visitor) -> Mapping[str | UnsetType, str]:
+    """Return the text for each value of `created_by`."""
+    text = visitor.text
+    creators = defaultdict[str | UnsetType, str](lambda: text["team"]["former_creator"])
+    creators[UNSET] = text["team"]["unknown_creator"]
+    for member in (await visitor.api.read(MemberPage, "/v1/members")).items:
+        name = member.name or member.email or text["role"][member.role]
+        creators[member.id] = text["door"]["made_by"].format(name=name)
+    return creators
 
 
 def _key_form(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:

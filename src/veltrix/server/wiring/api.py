@@ -377,7 +377,7 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
         erasure_operations(base, features),
         PauseOperations(base.ports.queries, base.event_cache, base.system_commands, base.stores.restores),
         AuditLogOperations(base.audit_log),
-        ApiKeyOperations(base.ports.access, base.ports.clock),
+        ApiKeyOperations(base.ports.access, base.ports.clock, base.creators),
         DraftOperations(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer),
         features.images,
         features.websites,
@@ -417,7 +417,9 @@ def _notification(base: Foundation, features: Features) -> list[object]:
     notification = base.notification
     hashes = AddressHashes.from_secret(base.signer.secret)
     return [
-        WebhookOperations(base.ports.clock, base.ports.entropy, base.links, base.submitter, notification),
+        WebhookOperations(
+            base.ports.clock, base.ports.entropy, base.links, base.submitter, notification, base.creators
+        ),
         NoticeOperations(base.ports.clock, base.submitter, notification),
         ChangeListOperations(
             base.ports,

@@ -199,6 +199,7 @@ class Console:
                 base.stores.series,
                 sign_ins,
                 mails,
+                base.creators,
             ),
             OverviewPages(console, base.event_cache),
             PersonPages(console, base.ports.queries),

@@ -73,6 +73,7 @@ from veltrix.records.answer_files import AnswerFileStore
 from veltrix.records.audit_log import AuditLog
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.change_log import RecordChangeLog
+from veltrix.records.creators import Creators
 from veltrix.records.idempotency import IdempotencyKeys
 from veltrix.records.invitations import InvitationStore
 from veltrix.records.legal_texts import LegalTextStore
@@ -230,6 +231,7 @@ class Foundation:
         self.actors = ActorDirectory(
             ports.access, members, DoorDevices(ports.documents, ports.entropy, signer)
         )
+        self.creators = Creators(ports, signer)
         self.audit_log = AuditLog(ports, signer, self.actors)
         self.idempotency_keys = IdempotencyKeys(
             ports, signer, self.router, settings.body_max_bytes, settings.import_max_bytes

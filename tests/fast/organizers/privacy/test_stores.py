@@ -71,7 +71,7 @@ EXEMPT_STORES_BY_REASON = {
     """,
     REASON_ORGANIZER_DATA: """
         announced_problems
-        attempts audit blank_form branding code-repair outdated-translation
+        attempts audit blank_form branding code-repair creator outdated-translation
         door_device door_link draft identity identity-member image invoice_details
         invoice_prefix passkey passkey-answer payment_account preview print-design series short-address
         bounce_inbox legal_text mail_account series-slug website

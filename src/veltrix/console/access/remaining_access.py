@@ -1,0 +1,73 @@
+"""Finds and revokes the keys, links and webhooks that a removed or demoted member could still use."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Literal, NamedTuple
+
+from msgspec import UNSET, UnsetType
+
+from veltrix.console.access.member_operations import MemberOut
+from veltrix.console.common.api import MemberApi
+from veltrix.door.access import DoorLinkList
+from veltrix.messaging.webhook_endpoints import EndpointPage
+from veltrix.organizers.api_keys import ApiKeyPage
+from veltrix.ports.members import Role
+
+
+class RemainingAccess(NamedTuple):
+    kind: Literal["key", "link", "webhook"]
+    path: str
+    """The resource's path in the API."""
+    label: str
+    created_by: str | UnsetType
+    event: str = ""
+
+    async def revoke(self, api: MemberApi) -> None:
+        if self.kind == "webhook":  # unlike a deletion, this can be undone
+            await api.patch(self.path, {"enabled": False})
+        else:
+            await api.delete(self.path)
+
+
+async def remaining_access(
+    api: MemberApi, member: MemberOut, role: str = "", events: Sequence[str] = ()
+) -> list[RemainingAccess]:
+    """Return what to review if the member gets this role and these events, or is removed (no role)."""
+    roles = [*Role, ""]
+    loses_role = role in roles[roles.index(member.role) + 1 :]
+    loses_events = bool(events) and not (member.events and set(member.events) <= set(events))
+    if not loses_role and not loses_events:
+        return []
+    found = await _keys(api)
+    if role != Role.MANAGER or loses_events:
+        found += await _links(api) + await _webhooks(api)
+    # Only its creator has seen a key, but a manager can copy anybody's link and redirect anybody's webhook.
+    has_managed = member.role in (Role.OWNER, Role.MANAGER)
+    return [
+        access
+        for access in found
+        if access.created_by in (member.id, UNSET) or (has_managed and access.kind != "key")
+    ]
+
+
+async def _keys(api: MemberApi) -> list[RemainingAccess]:
+    keys = await api.read(ApiKeyPage, "/v1/keys")
+    return [RemainingAccess("key", f"/v1/keys/{key.id}", key.label, key.created_by) for key in keys.items]
+
+
+async def _links(api: MemberApi) -> list[RemainingAccess]:
+    return [
+        RemainingAccess(
+            "link", f"/v1/events/{link.event}/doors/{link.id}", link.label, link.created_by, link.event
+        )
+        for link in (await api.read(DoorLinkList, "/v1/doors")).items
+    ]
+
+
+async def _webhooks(api: MemberApi) -> list[RemainingAccess]:
+    return [
+        RemainingAccess("webhook", f"/v1/endpoints/{endpoint.id}", endpoint.url, endpoint.created_by)
+        for endpoint in (await api.read(EndpointPage, "/v1/endpoints")).items
+        if endpoint.enabled
+    ]

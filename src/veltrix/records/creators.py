@@ -1,0 +1,36 @@
+"""Remembers which member created an API key or a webhook endpoint, which both outlast a membership."""
+
+from __future__ import annotations
+
+from msgspec import UNSET, UnsetType
+
+from veltrix.domain.credentials import Signer
+from veltrix.ports.access import ApiKey
+from veltrix.ports.registration import Ports
+from veltrix.records.store import RecordStore
+
+
+class Creators:
+    """Whatever a key creates belongs to the key's own creator, even after the key is revoked."""
+
+    def __init__(self, ports: Ports, signer: Signer) -> None:
+        self._clock = ports.clock
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "creator", str)
+
+    async def member_behind(self, caller: ApiKey) -> str | UnsetType:
+        """Return the id of the calling member, or of the member who created the calling key."""
+        return caller.id if caller.is_member else await self.find(caller.organizer, caller.id)
+
+    async def find(self, organizer: str, resource_id: str) -> str | UnsetType:
+        """Return the creator's id. Resources from the command line or from before 1.1.0 have none."""
+        record = await self._records.get(organizer, resource_id)
+        return UNSET if record is None else record.value
+
+    async def add(self, caller: ApiKey, resource_id: str) -> None:
+        if member := await self.member_behind(caller):
+            await self._records.add(
+                self._records.new(caller.organizer, resource_id, member, self._clock.now_ms())
+            )
+
+    async def remove(self, organizer: str, resource_id: str) -> None:
+        await self._records.remove(organizer, resource_id)

@@ -1,0 +1,108 @@
+"""Removing or demoting a member shows what the member could still use, and revokes the selection."""
+
+import re
+
+import pytest
+
+from tests.support.console.browsing import running_console
+from veltrix.ports.members import Role
+
+
+def bearer(secret):
+    return {"authorization": f"Bearer {secret}"}
+
+
+def checkboxes(page):
+    """Return whether each listed resource is preselected, by its path."""
+    return {
+        match[1]: "checked" in match[0] for match in re.finditer(r'<input[^>]*name="(/v1/[^"]*)"[^>]*>', page)
+    }
+
+
+async def create_key(browser, label):
+    """Return the secret and the path of a new key."""
+    await browser.open("/console/keys/new")
+    page = await browser.send({"label": label, "write": "1", "admin": "1"}, "/console/keys")
+    match = re.search(r"vk_([0-9a-f]{32})_[\w-]+", page)
+    return match[0], f"/v1/keys/key_{match[1]}"
+
+
+async def post(platform, secret, path, body=None):
+    response = await platform.client().post(path, json=body, headers=bearer(secret))
+    assert response.is_success, response.text
+    return response.json()
+
+
+async def ask(owner, member, fields):
+    """Submit the member's form without confirming, and return the dialog's checkboxes."""
+    path = f"/console/team/{member.id}"
+    await owner.open(path)
+    owner.page = await owner.client.post(path, data=owner.hidden_fields() | fields, follow_redirects=True)
+    return checkboxes(owner.page.text)
+
+
+@pytest.mark.parametrize("change", [{"action": "remove"}, {"role": "viewer"}])
+async def test_what_a_member_created_through_keys_is_revoked(change):
+    async with running_console() as (platform, sign_ins, sign_in):
+        leaving = await sign_in()
+        (member,) = await sign_ins.members.members("acme")
+        owner, event = await sign_in(), await platform.open_event()
+        owners_secret, owners_key = await create_key(owner, "Website")
+        first_secret, first_key = await create_key(leaving, "Laptop")
+        second = await post(platform, first_secret, "/v1/keys", {"scopes": ["write"]})
+        assert (await platform.client().delete(first_key, headers=bearer(first_secret))).is_success
+        doors = f"/v1/events/{event}/doors"
+        link, owners_link = [
+            await post(platform, secret, doors) for secret in (second["secret"], owners_secret)
+        ]
+        webhook = await post(platform, second["secret"], "/v1/endpoints", {"url": "https://crm.example.org/"})
+        endpoint = f"/v1/endpoints/{webhook['endpoint']['id']}"
+
+        listed = await ask(owner, member, change)
+        selected = {path for path in listed if listed[path]}
+        assert selected == {f"/v1/keys/{second['key']['id']}", f"{doors}/{link['id']}", endpoint}
+        assert f"{doors}/{owners_link['id']}" in listed and owners_key not in listed
+        assert any(path.startswith("/v1/keys") for path in listed.keys() - selected), "the operator's key"
+        assert await sign_ins.members.member(member.id) == member
+
+        await owner.send(dict.fromkeys(selected, "1"))
+        assert await sign_ins.members.member(member.id) != member
+        assert second["key"]["id"] not in await owner.open("/console/keys")
+        assert (await platform.organizer.get("/v1/doors")).json()["items"] == [owners_link]
+        assert (await platform.organizer.get(endpoint)).json()["enabled"] is False
+
+
+async def test_kept_key_works_but_its_earlier_sign_in_links_end():
+    async with running_console() as (platform, sign_ins, sign_in):
+        secret, _ = await create_key(await sign_in(), "Laptop")
+        (member,) = await sign_ins.members.members("acme")
+        owner = await sign_in()
+        earlier = await post(platform, secret, "/v1/members", {"name": "Spare", "role": "owner"})
+        await ask(owner, member, {"action": "remove"})
+        await owner.send({})
+        later = await post(platform, secret, f"/v1/members/{earlier['member']['id']}/links")
+        assert not await sign_ins.find_valid_link(earlier["url"].rpartition("/")[2])
+        assert await sign_ins.find_valid_link(later["url"].rpartition("/")[2])
+        assert "Created by a former member" in await owner.open("/console/keys")
+
+
+async def test_refused_removal_revokes_nothing():
+    async with running_console() as (_, sign_ins, sign_in):
+        owner = await sign_in()
+        (member,) = await sign_ins.members.members("acme")
+        _, key = await create_key(owner, "Laptop")
+        await ask(owner, member, {"action": "remove"})
+        await owner.send({key: "1"})
+        assert "Laptop" in await owner.open("/console/keys")
+
+
+async def test_limiting_events_is_reviewed_and_a_promotion_is_not():
+    async with running_console() as (platform, sign_ins, sign_in):
+        await sign_in(Role.VIEWER)
+        (member,) = await sign_ins.members.members("acme")
+        owner, event = await sign_in(), await platform.open_event()
+        assert not await ask(owner, member, {"role": "manager"})
+        assert await ask(owner, member, {"role": "manager", f"event.{event}": "1"})
+        await owner.send({})
+        changed = await sign_ins.members.member(member.id)
+        assert (changed.role, changed.events) == (Role.MANAGER, (event,))
