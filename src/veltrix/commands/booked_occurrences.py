@@ -377,6 +377,17 @@ class BookingLookup:
         return BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)
 
 
+async def booking_member(queries: Queries, registration_id: str) -> Registration | None:
+    """Load a registration of a booking, or the one that replaced it before the booking was paid."""
+    member = await queries.registration(registration_id)
+    while member and member.account and member.account.rebooked:
+        replacement = await queries.registration(member.account.rebooked.to)
+        if replacement is None or replacement.booking != member.booking:
+            break
+        member = replacement
+    return member
+
+
 async def without_cancelled_events(
     event_cache: EventCache, registrations: Sequence[Registration]
 ) -> list[Registration]:

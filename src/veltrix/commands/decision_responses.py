@@ -22,6 +22,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import ticket_schedule
 from veltrix.domain.statement import statement_of
+from veltrix.encoding.requested_files import unanswered_by_ticket
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries
@@ -262,6 +263,9 @@ class DecisionResponses:
             ]
             or UNSET,
             spot=ticket.spot,
+            unanswered=unanswered_by_ticket(event.spec.form, registration, personal_data).get(
+                ticket.number, UNSET
+            ),
         )
         return json_response(body)
 

@@ -542,6 +542,7 @@ ANSWERS_LISTED_MAX: Final = 500  # different answers to a question in a report, 
 ANSWER_LISTED_MAX_CHARS: Final = 300
 
 # Tasks and their notifications
+TASK_LINKED_ORDERS_MAX: Final = 40  # order ids in the link of a task, which must fit a chat message
 TASK_CASES_MAX: Final = 500  # case ids stored per task
 TASK_PAYMENTS_READ: Final = 20  # an event's newest online payments, to find the last one that was tried
 TASK_EVENTS_FOLLOWED_MAX: Final = 100_000  # events whose last fact a process remembers
@@ -932,6 +933,7 @@ TEMPLATES_PER_ORGANIZER_MAX: Final = 500
 SERIES_DATES_MAX: Final = 1_000  # upcoming dates per series
 SERIES_YEAR_MAX: Final = 2999  # far from where date arithmetic overflows
 SERIES_AHEAD_DAYS: Final = 122  # how far ahead the dates of an endless series are created
+SERIES_PLANNED_DAYS: Final = 366  # how far ahead the console lets dates of an endless series be left out
 SERIES_CHECK_MS: Final = 6 * 3_600_000  # between checks of a series that is up to date
 SERIES_RECHECK_MS: Final = 10 * 60_000  # between checks while dates are created or a warning may be due
 SERIES_CHUNK: Final = 50  # dates that a job makes together

@@ -63,6 +63,12 @@ def visits_left(spec: EventSpec, registration: Registration) -> int:
     return max(0, total_visits(spec, registration) - len(pass_state(registration).uses))
 
 
+def is_gift_pass(spec: EventSpec, registration: Registration) -> bool:
+    """Whether the registration has only unused passes with one visit, which holders may always give away."""
+    terms = [_terms_of(spec, ticket) for ticket in registration.tickets()]
+    return all(each and each.visits == 1 for each in terms) and visits_left(spec, registration) > 0
+
+
 def pass_ids(registration: Registration) -> tuple[str, ...]:
     """Return the id of this registration, and of former holders' registrations that booked its visits."""
     return registration.id, *(pass_state(registration).booked_with or ())

@@ -84,6 +84,7 @@ class Since:
     TABLES: Final = 13  # seating plans can have tables
     CODES_SKIP_GROUPS: Final = 14
     CATEGORY_LISTS: Final = 14  # messages and bulk actions can select several ticket types
+    REBOOKING_KEEPS_HOLDERS: Final = 14  # a transferred seat of a group ticket stays transferred
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
@@ -112,11 +113,12 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "spots": 12,
         "while_closed": 12,
         "paid_by": 12,
+        "transferred": Since.REBOOKING_KEEPS_HOLDERS,
         "device": 12,
     },
     TicketType: {"valid_days": 12, "withdrawn": 13, "admits": 13},
-    JoinOccurrence: {"discounts": 13, "terms": 13, "test_payments": 13},
     Discount: {"skips_groups": Since.CODES_SKIP_GROUPS},
+    JoinOccurrence: {"discounts": 13, "terms": 13, "test_payments": 13, "shared_deadline_ms": 14},
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12},
     ProgrammeItem: {"slots": 12, "next_date": 13},
@@ -168,6 +170,8 @@ class Fix(Enum):
     REFUND_RELEASES_BUYER = 13, "no new charge for a refunded buyer when the new holder changes the date"
     CHECKOUT_PAYS_TICKETS_FIRST = 14, "online payments that cover transferred tickets before later add-ons"
     DONATION_IS_NO_TICKET = 14, "donations that use up no limit and need no draw or approval"
+    SHARED_TRANSFER = 14, "one deadline for a booking's bank transfer, and changes of date before it arrives"
+    GIFT_PASSES = 14, "passes with one visit, which holders can give away"
     POSTPONEMENT = 14, "postponing without a date, and moving an unattended event for 90 days"
     MESSAGES_FOLLOW_EVENT = 14, "scheduled messages that move with their event"
     OCCURRENCE_SPANS_SLOTS = 14, "dates of a series that start with their first slot"

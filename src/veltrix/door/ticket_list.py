@@ -31,6 +31,7 @@ from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, Reg
 from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import PersonalData
+from veltrix.encoding.requested_files import unanswered_by_ticket
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
@@ -79,6 +80,7 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     slot: str = ""
     addon_slots: list[str] = []
     spot: str = ""  # the reserved seat
+    unanswered: list[str] = []
 
 
 class DoorList(msgspec.Struct):
@@ -343,6 +345,7 @@ def _registration_tickets(
     if registration.payment is not UNSET:
         statement = statement_of(event, registration)
         due_minor, cash_minor = statement.due_minor, statement.reversible_cash_minor
+    unanswered = unanswered_by_ticket(event.spec.form, registration, decrypted) if decrypted else {}
     for index, ticket in enumerate(registration.seats):
         # Add-ons and donations are not scanned.
         if not ticket.admits:
@@ -372,6 +375,7 @@ def _registration_tickets(
                 "" if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
             )
             door_ticket.check_ins = check_ins_out(ticket) or []
+            door_ticket.unanswered = unanswered.get(ticket.number, [])
         yield door_ticket
 
 

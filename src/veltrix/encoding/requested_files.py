@@ -58,6 +58,26 @@ def missing_answers(
                 yield question, number
 
 
+def ticket_type_questions(form: Form) -> list[Question]:
+    """The required questions of particular ticket types, such as a child's date of birth, except uploads."""
+    return [
+        question
+        for question in form.questions
+        if question.required and question.asked_with and question.kind is not QuestionKind.FILE
+    ]
+
+
+def unanswered_by_ticket(form: Form, registration: Registration, data: PersonalData) -> dict[int, list[str]]:
+    """The keys of the `ticket_type_questions` that lack an answer, by ticket number."""
+    unanswered = dict[int, list[str]]()
+    questions = ticket_type_questions(form)
+    for number, _, answers in answer_sets(registration, data) if questions else ():
+        for question in _asked_questions(form, registration, number, answers):
+            if number is not None and question in questions and not is_answered(question, answers):
+                unanswered.setdefault(number, []).append(question.key)
+    return unanswered
+
+
 def is_answered(question: Question, answers: Mapping[str, Answer]) -> bool:
     """Whether the question has an answer. An unticked checkbox does not count, but "no" and zero do."""
     answer = answers.get(question.key)

@@ -77,9 +77,11 @@ def spec_of_body(body: Mapping[str, Any], hashes: KeyedHashes = _TRANSIENT_HASHE
     return parse_event_spec(msgspec.convert(body, EventIn, strict=False), hashes)[0]
 
 
-def body_of_spec(spec: EventSpec, hashes: KeyedHashes = _TRANSIENT_HASHES) -> dict[str, Any]:
+def body_of_spec(
+    spec: EventSpec, hashes: KeyedHashes = _TRANSIENT_HASHES, codes: Mapping[str, str] = MappingProxyType({})
+) -> dict[str, Any]:
     event = Event(id="", organizer="", spec=spec, hash_key="", created_ms=0, changed_ms=0)
-    return copy_request_body(msgspec.to_builtins(event_out(event, "", full=True, hashes=hashes)))
+    return copy_request_body(msgspec.to_builtins(event_out(event, "", full=True, hashes=hashes)), codes)
 
 
 def moved_copy(spec: EventSpec, starts_at: str, ends_at: str) -> EventSpec:

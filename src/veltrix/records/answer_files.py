@@ -172,13 +172,15 @@ class AnswerFileStore:
                 if not answers or not (sent := answers.get(key)):
                     continue
                 answers[key] = answer = stored_by_displayed.get(str(sent)) or stored_answer(str(sent))
-                if not await self._add_use(event.organizer, file_id(answer), command):
+                if not await self.add_use(event.organizer, file_id(answer), command):
                     faults.append(FieldFault(f"{pointer}/answers/{key}", "answer_file"))
         if faults:
             raise invalid_body(*faults)
         return body
 
-    async def _add_use(self, organizer: str, file: str, command: str) -> bool:
+    async def add_use(self, organizer: str, file: str, command: str) -> bool:
+        """Mark a file as used by a command. Return False if the file is deleted or has too many uses."""
+
         def add(stored: AnswerFile | None) -> AnswerFile | None:
             if stored is None or stored.is_deleted or len(stored.commands) >= limits.ANSWER_FILE_USES_MAX:
                 return None

@@ -71,6 +71,10 @@ class Booking(msgspec.Struct):
     """Whether the mail that asks for payment is queued."""
     announced: list[str] = []
     """For a bank transfer that arrives in parts, the registrations whose confirmation mail is queued."""
+    pay_by_ms: int = 0
+    """The deadline of the bank transfer at the last check."""
+    replacements: list[str] = []
+    """The ids of the registrations that replaced others by a rebooking before the bank transfer arrived."""
 
     def registrations(self) -> list[BookingEntry]:
         """Return the entries that have a registration."""

@@ -36,8 +36,6 @@ from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
 from veltrix.encoding.encryption import (
     NONCE_BYTES,
-    DateBefore,
-    EntryBefore,
     Person,
     encrypt_person,
 )
@@ -88,14 +86,12 @@ def validate_registration(
     *,
     incomplete: bool = False,
     needs_names: bool = False,
-    is_rebooking: bool = False,
     email_optional: bool = False,
 ) -> tuple[str, int]:
     """Validate a registration, and return the canonical e-mail address and the form version.
 
     If `incomplete` is set, required questions may be unanswered. With `needs_names`, each ticket needs an
-    attendee name. Raises `Problem` for validation errors, except in a rebooking from another occurrence,
-    whose data was accepted before.
+    attendee name. Raises `Problem` for validation errors.
     """
     email, faults = check_register(body, private_domains)
     if email_optional and not body.contact.email:
@@ -133,7 +129,7 @@ def validate_registration(
         ]
     if needs_names:
         faults = [*faults, *_missing_attendee_faults(body, spec)]
-    if faults and not is_rebooking:
+    if faults:
         raise Problem("invalid_body", errors=faults)
     return email, version
 
@@ -406,16 +402,13 @@ class RegisterHandler:
         quiet: bool = False,
         listed: bool = False,
         dates: int = 1,
-        instead_of: DateBefore | None = None,
         first_date: Envelope | None = None,
-        entry_before: EntryBefore | None = None,
         command_id: str = "",
     ) -> Envelope:
         """Build the `Register` command, with encrypted personal data. Raises `Problem`.
 
         `incomplete` allows missing answers. `quiet` suppresses the confirmation mail; `listed` replaces it
-        with one mail for a booking of `dates` occurrences, whose first command is `first_date`. In a
-        rebooking, `instead_of` is the original occurrence and `entry_before` its calendar entry.
+        with one mail for a booking of `dates` occurrences, whose first command is `first_date`.
         """
         event = cached_event.event
         await self._check_sold_separately(
@@ -423,8 +416,8 @@ class RegisterHandler:
         )
         canonical_body, code = canonical_json(body), body.access_code
         body = body if is_clean_json(canonical_body) else sanitize_body(body)
-        form, email, form_version = self._validate(event, body, source, incomplete, instead_of is not None)
-        if dates == 1 and instead_of is None:  # other dates may have other seating plans
+        form, email, form_version = self._validate(event, body, source, incomplete)
+        if dates == 1:  # other dates may have other seating plans
             _check_requested_seats(event, body)
         command_id = command_id or self._submitter.command_id(request, cached_event)
         if form.questions and form.file_keys:
@@ -433,7 +426,7 @@ class RegisterHandler:
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()  # a new key
         hashes = cached_event.hashes
         person, nonce = person_of(body, locale), self._submitter.random_bytes.token(NONCE_BYTES)
-        person.quiet, person.listed, person.entry, person.instead_of = quiet, listed, entry_before, instead_of
+        person.quiet, person.listed = quiet, listed
         record_permissions(person, form, form_version)
         guests = await self._split_off_guests(cached_event, body, person, email, command_id, form_version)
         register = Register(
@@ -449,14 +442,14 @@ class RegisterHandler:
         await self._add_choices(cached_event, body, register)
         if body.invoice and self._build_invoice_request is not None:
             register.invoice = await self._build_invoice_request(
-                cached_event, command_id, body, register, locale, dates, instead_of is not None
+                cached_event, command_id, body, register, locale, dates, False
             )
         envelope = self._submitter.envelope(request, cached_event, register, canonical_body, command_id)
         await self._submitter.mail_limit.check_registration(envelope, _recipients(body), first_date)
         return envelope
 
     def _validate(
-        self, event: Event, body: RegisterBody, source: Source, incomplete: bool, is_rebooking: bool
+        self, event: Event, body: RegisterBody, source: Source, incomplete: bool
     ) -> tuple[Form, str, int]:
         """Return the form that applies to `source`, and the results of `validate_registration` for it."""
         # Organizers and imported lists may use choices that are no longer offered.
@@ -473,7 +466,6 @@ class RegisterHandler:
             self._settings.current.private_domains,
             incomplete=incomplete,
             needs_names=needs_names,
-            is_rebooking=is_rebooking,
             email_optional=source is Source.ORGANIZER and body.mail is False,
         )
         return form, email, form_version

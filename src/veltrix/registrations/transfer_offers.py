@@ -28,6 +28,7 @@ from veltrix.domain.naming import ticket_title
 from veltrix.domain.orders.holder_versions import version_before
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.passes import is_gift_pass, valid_until_ms
 from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.ports.access import Scope
@@ -141,6 +142,12 @@ class TransferOfferOperations:
         offer = await self.build_offer(access, body.seat)
         return created_response(offer, f"/v1/offers/{offer.offer}")
 
+    def valid_days(self, access: RegistrationAccess) -> int:
+        """How long a new offer can be accepted. A present may wait for a birthday, until its pass expires."""
+        spec, registration = access.cached_event.event.spec, access.registration
+        until_ms = valid_until_ms(spec, registration) if is_gift_pass(spec, registration) else 0
+        return max(limits.OFFER_DAYS, (until_ms - self._clock.now_ms()) // limits.DAY_MS)
+
     async def build_offer(self, access: RegistrationAccess, number: int) -> OfferMade:
         """Sign an offer for the ticket with this number. Raises `Problem` if it cannot be transferred."""
         registration = access.registration
@@ -151,7 +158,7 @@ class TransferOfferOperations:
         if access.seat not in (None, number):  # the caller's link is for another single ticket
             raise Problem(Refusal.UNKNOWN_SEAT.value)
         # The expiry is in hours since the epoch, rounded up.
-        expires_h = self._clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
+        expires_h = self._clock.now_ms() // _HOUR_MS + self.valid_days(access) * 24 + 1
         # The link to the whole registration belongs to the contact, the person who registered.
         by_contact = access.link is not None and access.seat is None
         token = self._links.signer.offer(

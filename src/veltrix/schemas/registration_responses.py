@@ -311,6 +311,7 @@ class CheckedIn(msgspec.Struct):
     check_ins: list[CheckInsOut] | UnsetType = UNSET
     slots: list[str] | UnsetType = UNSET
     spot: str | UnsetType = UNSET
+    unanswered: list[str] | UnsetType = UNSET
 
 
 class KeptInvoice(msgspec.Struct):

@@ -24,14 +24,13 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import EVENT, SERIES, command_id, is_id
 from veltrix.domain.rules_versions import Since
 from veltrix.encoding.change_webhooks import ChangeKind
-from veltrix.events.copies import copy_request_body
+from veltrix.events.copies import body_of_spec
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
-from veltrix.schemas.events import event_out
 from veltrix.schemas.recurrence import Recurrence, is_finite, is_supported_by_0_7, validate_recurrence
 from veltrix.series.occurrence_generator import OccurrenceGenerator, unscheduled_occurrences
 from veltrix.series.records import Occurrence, Series
@@ -154,11 +153,9 @@ class SeriesOperations:
         )
         _validate_course(recurrence, spec.time_zone, only_together=body.only_together)
         await self._require_recurrence_support(recurrence)
-        source_event = event_out(
-            event, url="", full=True, hashes=(await self._event_cache.find(event.id)).hashes
-        )
+        hashes = (await self._event_cache.find(event.id)).hashes
         series = Series(
-            template=copy_request_body(msgspec.to_builtins(source_event), body.codes),
+            template=body_of_spec(spec, hashes, body.codes),
             model=recurrence.starts,  # the start of the occurrence that the template describes
             calendar=recurrence,
             dates=[Occurrence(number=0, at=recurrence.starts, event=event.id)],

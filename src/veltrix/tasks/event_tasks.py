@@ -13,6 +13,8 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from veltrix.answer_files.downloads import active_files
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
@@ -20,6 +22,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.transfer_calendar import grace_end_ms
 from veltrix.domain.orders.registration import SEATED
 from veltrix.domain.statement import statement_of
+from veltrix.encoding.requested_files import ticket_type_questions, unanswered_by_ticket
 from veltrix.invitations.answers import answer_of
 from veltrix.invitations.delivery import deliveries_of
 from veltrix.invitations.schemas import InvitationAnswer, InvitationDelivery
@@ -29,6 +32,8 @@ from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.ports.event_query import UPCOMING
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.order_rows import Label
+from veltrix.ports.paging import registration_pages
+from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.invitations import InvitationStore
 from veltrix.records.statement_times import StatementTimeStore
@@ -36,6 +41,7 @@ from veltrix.records.store import RecordStore
 from veltrix.registrations.order_rows.figures import HOUR_MS
 from veltrix.registrations.order_rows.reader import EventOrders, OrderRows
 from veltrix.registrations.people import People
+from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.tasks.kinds import Task, TaskKind
 from veltrix.tasks.organization_tasks import costs_money
 
@@ -89,6 +95,8 @@ class EventTaskFinder:
             ]
         if event.status in UPCOMING and event.spec.form.file_keys:
             tasks.append(await self._missing_files(event))
+        if event.status in UPCOMING and ticket_type_questions(event.spec.form):
+            tasks.append(await self._missing_answers(event))
         if event.status is EventStatus.CANCELLED and not event.spec.archived:
             tasks.append(Task(TaskKind.MONEY_KEPT, event.id, money.get("payers", 0)))  # orders to refund
         test_mode = orders.totals["practice"]
@@ -101,6 +109,23 @@ class EventTaskFinder:
         return Task.from_cases(
             TaskKind.MISSING_FILES, event.id, [*reversed(orders)], _start_deadline_ms(event)
         )
+
+    async def _missing_answers(self, event: Event) -> Task:
+        """Return the task for orders with an unused ticket that lacks an answer which its type requires."""
+        form = event.spec.form
+        type_keys = {key for question in ticket_type_questions(form) for key in question.asked_with}
+        order_ids = []
+        async for page in registration_pages(self.ports.queries, Filter(event.id, SEATED)):
+            asked = [order for order in page if any(ticket.category in type_keys for ticket in order.seats)]
+            for order, data in zip(asked, await decrypt_registrations(self.ports.vault, asked), strict=True):
+                unanswered = unanswered_by_ticket(form, order, data)
+                if any(
+                    ticket.number in unanswered and not ticket.is_checked_in(None) for ticket in order.seats
+                ):
+                    order_ids.append(order.id)
+        task = Task.from_cases(TaskKind.MISSING_ANSWERS, event.id, order_ids[::-1], _start_deadline_ms(event))
+        linked_ids = ",".join(task.cases[: limits.TASK_LINKED_ORDERS_MAX])
+        return replace(task, path=f"/people?registrations={linked_ids}")
 
     async def _overdue_transfers(self, event: Event, orders: EventOrders) -> Task:
         """Return the task for overdue bank transfers, with the oldest order's deadline."""

@@ -131,6 +131,8 @@ class TaskKind(StrEnum):
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
     # Orders were refused because one address or network has too many unpaid tickets.
     TURNED_AWAY = "turned_away", TaskSpec("/settings/unpaid")
+    # Tickets lack an answer that their type requires, as after a change of type through the API.
+    MISSING_ANSWERS = "missing_answers", TaskSpec("/people")
     MISSING_FILES = "missing_files", TaskSpec("/answer-files")
     UPLOADS_FULL = "uploads_full", TaskSpec("/answer-files", urgent=True)
     # A draw (ticket lottery) still waits for its public source of randomness, the beacon.

@@ -23,6 +23,7 @@ from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind
 from veltrix.encoding.change_webhooks import PublicTask
 from veltrix.encoding.encryption import Person
 from veltrix.formatting import mail_environment
+from veltrix.formatting.bank_transfers import BankTransferView
 from veltrix.formatting.event_changes import ChangeText
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import EventCard, ListedDate, dates_card
@@ -37,7 +38,6 @@ from veltrix.ports.branding import Branding
 from veltrix.ports.notification.previews import CalendarEntry
 from veltrix.series import update_mails
 from veltrix.series.bookings import mail_values as booking
-from veltrix.series.bookings.bank_transfer import BankTransferView
 from veltrix.series.bookings.email_sync import AddressCorrectedMail
 from veltrix.site.registration.email_change import AddressChangedMail, AddressConfirmationMail
 from veltrix.site.series.pass_page import PassWithdrawalMail

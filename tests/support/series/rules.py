@@ -55,9 +55,10 @@ def random_rule(rng, first):
     return rule if parse_rule(rule, datetime.fromisoformat(first), ZONE) else random_rule(rng, first)
 
 
-def starts_of(calendar):
-    """Validate a stored recurrence, and return its local start times (four months of them if endless)."""
+def starts_of(calendar, ahead_days=122):
+    """Validate a stored recurrence, and return its local start times (for `ahead_days` if endless)."""
     assert list(validate_recurrence(calendar, ZONE)) == [], calendar
     return [
-        f"{start:%Y-%m-%dT%H:%M}" for start in expand_recurrence(calendar, ZONE, after=NOW, ahead_days=122)
+        f"{start:%Y-%m-%dT%H:%M}"
+        for start in expand_recurrence(calendar, ZONE, after=NOW, ahead_days=ahead_days)
     ]

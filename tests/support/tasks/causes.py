@@ -25,6 +25,7 @@ from tests.support.restores import simulate_restore as take_precautions
 from tests.support.restores import simulate_restore_and_pause
 from tests.support.seats import THEATRE
 from tests.support.site.camp import CAMP, child, family, upload
+from tests.support.site.type_changes import change_to_childs_ticket, give_date_of_birth
 from tests.support.slots import DAY_TICKETS, EXAM
 from tests.support.tasks.organization import advance_to_task_review, tasks_of_kind
 from veltrix.domain import limits
@@ -101,6 +102,13 @@ async def mail_not_set_up(shop):
     _configure(shop, mail_leaves=False)
     yield
     _configure(shop, mail_leaves=True)
+
+
+async def missing_answers(shop):
+    """Change to a child's ticket without a date of birth, and give the date later."""
+    _, link, ticket = await change_to_childs_ticket(shop.platform)
+    yield
+    await give_date_of_birth(shop.platform, link, ticket)
 
 
 async def missing_files(shop):

@@ -30,6 +30,7 @@ from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.slots.spanning import extended_to_last_slot
+from veltrix.encoding.requested_files import ticket_type_questions
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import browser_locale
@@ -407,6 +408,7 @@ class HelperPages:
                 ticket_type.key: ticket_type.title.best(language) for ticket_type in spec.categories
             },
             "group_sizes": {group.key: group.admits for group in spec.categories if group.admits > 1},
+            "questions": _question_labels(spec, language),
             "lists": lists,
             # Whether the helper can check people in without choosing a list.
             "has_entrance": not (spec.days or spec.check_in_lists) and helper.may_use(None),
@@ -461,3 +463,7 @@ def _mask_email(email: str) -> str:
 
 def _iso(ms: int | None) -> str | None:
     return None if ms is None else format_timestamp(ms)
+
+
+def _question_labels(spec: EventSpec, language: str) -> dict[str, str]:
+    return {question.key: question.label.best(language) for question in ticket_type_questions(spec.form)}

@@ -136,7 +136,9 @@ class DoorPages:
             seat=ticket,
             fields=fields,
             slots=[slot_label(spec, slot, visitor.fmt) for slot in slots],
-            warning=_time_warning(visitor, slots),
+            warning=" · ".join(
+                filter(None, (_time_warning(visitor, slots), _answer_warning(visitor, spec, ticket)))
+            ),
         )
 
     @console_form("/events/{event}/door/here", "openDoor", Scope.DOOR)
@@ -257,6 +259,12 @@ def _slots_at_door(spec: EventSpec, ticket: CheckedIn, list_key: str) -> list[Sl
     slots = [slot for key in ticket.slots or () if (slot := find_slot(spec, key))]
     slots_of_list = [slot for slot in slots if slot.row.key == list_key]
     return slots_of_list or [slot for slot in slots if ticket.category in slot.row.categories]
+
+
+def _answer_warning(visitor: Visitor, spec: EventSpec, ticket: CheckedIn) -> str:
+    questions = (question for question in spec.form.questions if question.key in (ticket.unanswered or ()))
+    labels = ", ".join(question.label.best(visitor.language) for question in questions)
+    return labels and visitor.text["doors"]["unanswered"].format(questions=labels)
 
 
 def _time_warning(visitor: Visitor, slots: list[Slot]) -> str:

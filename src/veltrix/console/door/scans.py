@@ -213,6 +213,7 @@ def ticket_json(checked_in: CheckedIn) -> dict[str, Any]:
         "category": checked_in.category,  # the ticket type
         "spot": checked_in.spot or "",  # the reserved seat
         "addons": checked_in.addons or [],
+        "unanswered": checked_in.unanswered or [],
         "due_minor": max(0, payment.due_minor) if payment else 0,
         "currency": payment.currency if payment else "EUR",
     }

@@ -253,5 +253,5 @@ def _upcoming(recurrence: Recurrence, zone: str, now: datetime) -> set[str] | No
     normalized = read_recurrence(recurrence, zone)
     if any(validate_recurrence(normalized, zone)):
         return None
-    starts = expand_recurrence(normalized, zone, now, limits.SERIES_AHEAD_DAYS)
+    starts = expand_recurrence(normalized, zone, now, limits.SERIES_PLANNED_DAYS)[: limits.SERIES_DATES_MAX]
     return {f"{start:{LOCAL_TIME_FORMAT}}" for start in starts}

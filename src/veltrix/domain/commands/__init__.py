@@ -233,6 +233,8 @@ class Register:
     """The requested seat of each ticket. Requests apply only if the tickets are seated immediately."""
     while_closed: bool | UnsetType = UNSET
     """Lets an organizer register somebody while the sale is closed, such as a buyer lost in a restore."""
+    transferred: tuple[int, ...] | UnsetType = UNSET
+    """In a rebooking, the indexes of the `guests` who received their ticket by a ticket transfer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -532,6 +534,8 @@ class JoinOccurrence:
     """Each old ticket's discount."""
     terms: MovedTerms | UnsetType = UNSET
     test_payments: tuple[str, ...] | UnsetType = UNSET
+    shared_deadline_ms: int | UnsetType = UNSET
+    """The old hold's deadline, if the new hold stays in a booking that awaits one bank transfer."""
 
 
 @dataclass(frozen=True, slots=True)

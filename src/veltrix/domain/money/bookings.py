@@ -6,6 +6,8 @@ Each occurrence is a separate event, possibly handled by another process. Each r
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from msgspec import UNSET
 
 from veltrix.domain.orders.registration import PaymentMethod, PaymentState, Registration, RegistrationStatus
@@ -14,6 +16,17 @@ from veltrix.domain.orders.registration import PaymentMethod, PaymentState, Regi
 def is_incomplete(registration: Registration) -> bool:
     """Whether the registration waits for the rest of its booking."""
     return registration.booking is not UNSET and registration.status is RegistrationStatus.HELD
+
+
+def awaits_shared_transfer(registration: Registration) -> bool:
+    """Whether the registration is held until its buyer's bank transfer for the whole booking arrives."""
+    is_buyers = is_incomplete(registration) and not registration.is_passed_on
+    return is_buyers and awaits_payment(registration, PaymentMethod.TRANSFER)
+
+
+def shared_deadline_ms(registrations: Iterable[Registration]) -> int | None:
+    """The deadline of one payment for all these registrations, which is the earliest of their deadlines."""
+    return min(filter(None, (registration.pay_by_ms for registration in registrations)), default=None)
 
 
 def is_held_until_paid(registration: Registration) -> bool:

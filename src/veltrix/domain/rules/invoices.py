@@ -76,8 +76,8 @@ class _Draft:
     """The encrypted invoice recipient. If unset, the recipient of the previous document is used."""
     other_charges: InvoiceCharges = InvoiceCharges()  # noqa: RUF009 - it is immutable
     """The lines and the paid amount from the order's other registrations."""
-    others_due_ms: int | None = None
-    """The payment deadline of the order's other registrations."""
+    due_ms: int | None = None
+    """The payment deadline, if the order has several registrations."""
     omitted_tickets: Sequence[int] = ()
     """Ticket numbers to omit from the credit note, because another registration corrects them."""
 
@@ -97,7 +97,9 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     if body.order is UNSET:
         body = _with_order(body, registration, is_correction=is_correction)
     other_charges = InvoiceCharges(body.others or (), body.others_paid_minor or 0)
-    due_ms = body.others_due_ms or None
+    due_ms = registration.pay_by_ms or body.others_due_ms or None
+    if due_ms and body.others_due_ms and context.has(Fix.SHARED_TRANSFER):
+        due_ms = min(due_ms, body.others_due_ms)
     omitted_tickets = body.elsewhere or ()
     after = next_version(context, registration)
     settle(context.event, after)
@@ -107,7 +109,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
         language=body.language,
         recipient=body.box,
         other_charges=other_charges,
-        others_due_ms=due_ms,
+        due_ms=due_ms,
         omitted_tickets=omitted_tickets,
     )
     _issue(context.event_state, after, context.now_ms, draft)
@@ -248,7 +250,7 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
     paid_minor = charged.paid_minor + draft.other_charges.paid_minor
     due_ms = None
     if paid_minor < total_of(lines):
-        due_ms = after.pay_by_ms or draft.others_due_ms or _due_ms(spec, after, now_ms)
+        due_ms = draft.due_ms or after.pay_by_ms or _due_ms(spec, after, now_ms)
     invoice = Invoice(
         number=_next_number(event, after),
         prefix=draft.prefix,

@@ -29,10 +29,11 @@ from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import find_active_registration, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import granted_addon, settle_payment
 from veltrix.domain.rules_versions import Fix
-from veltrix.domain.waitlist_promotion import hold_s
+from veltrix.domain.waitlist_promotion import hold_s, new_deadline_ms
 
 
 def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
@@ -162,7 +163,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
 
     This ends the job's temporary hold. The registration is confirmed if the old one was (`body.confirm`) or
     if nothing must be paid in advance. Otherwise, clearing `booking` turns the hold into a normal payment
-    hold.
+    hold, unless a booking's bank transfer pays for the hold.
     """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, StepResult):
@@ -193,6 +194,10 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
         after.set_tickets(
             tuple(ticket if ticket.held_until_ms is None else granted_addon(ticket) for ticket in after.seats)
         )
+    elif is_held and body.shared_deadline_ms:
+        kind = FactKind.REGISTRATION_HELD
+        until_ms = new_deadline_ms(context.event_state, after, context.now_ms, body.shared_deadline_ms)
+        set_next_deadline(after, until_ms)
     elif is_held:
         kind, after.booking = FactKind.REGISTRATION_HELD, UNSET
     elif moved_minor := sum(funds.amount_minor for funds in handover.funds):

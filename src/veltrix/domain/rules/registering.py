@@ -76,6 +76,7 @@ from veltrix.domain.rules.context import Context, accepted, refused, tag_with_de
 from veltrix.domain.rules.lookup import active_addons, next_version, payment_of
 from veltrix.domain.rules.seats.assigning import record_requested_seats
 from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with_chosen_slots
+from veltrix.domain.rules.transfers import with_next_holder
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.waitlist_promotion import can_seat, could_ever_fit, give_seats
 
@@ -445,9 +446,11 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
         for index, ticket in enumerate(tickets):
             ticket.slot = ordered_slot(body, index)
     if body.guests is not UNSET:
-        for ticket, guest in zip(tickets, body.guests, strict=False):
+        for index, (ticket, guest) in enumerate(zip(tickets, body.guests, strict=False)):
             if guest is not None:
                 ticket.box, ticket.person = guest.box, guest.person
+                if index in (body.transferred or ()):
+                    tickets[index] = with_next_holder(context, ticket)
     return tuple(tickets)
 
 

@@ -37,7 +37,7 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Refusal, StepResult
-from veltrix.domain.passes import split_passes
+from veltrix.domain.passes import is_gift_pass, split_passes
 from veltrix.domain.rules.admission import person_limit_refusal
 from veltrix.domain.rules.billing import is_invoiced
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -75,7 +75,10 @@ def transfer(context: Context, body: Transfer) -> StepResult:
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    if context.by_registrant and not may_transfer(context.event.spec, registration, body.seat):
+    is_supported = context.event.spec.passing_on or context.has(Fix.GIFT_PASSES)
+    if context.by_registrant and not (
+        is_supported and may_transfer(context.event.spec, registration, body.seat)
+    ):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
     if registration.status is RegistrationStatus.ENTERED:
         return refused(Refusal.NOT_CONFIRMED, "an entry cannot change hands before it is drawn")
@@ -121,7 +124,8 @@ def may_transfer(spec: EventSpec, registration: Registration, seat: int | None) 
         ticket.category for ticket in registration.tickets_and_donations() if seat in (None, ticket.number)
     ]
     is_personal = spec.needs_approval or spec.needs_approval_for(type_keys)
-    return spec.passing_on and registration.status not in UNDECIDED and not is_personal
+    is_allowed = spec.passing_on or is_gift_pass(spec, registration)
+    return is_allowed and registration.status not in UNDECIDED and not is_personal
 
 
 def _transfer_fact(context: Context, body: Transfer, before: Registration, after: Registration) -> Fact:
@@ -134,7 +138,7 @@ def _change_attendee(
     context: Context, body: Transfer, registration: Registration, ticket: Ticket
 ) -> StepResult:
     """Give a ticket to another attendee within its registration."""
-    changed = replace(_with_next_holder(context, ticket), box=body.box, person=body.person, claimed=UNSET)
+    changed = replace(with_next_holder(context, ticket), box=body.box, person=body.person, claimed=UNSET)
     after = next_version(context, registration, seats=tickets_with(registration, changed))
     return accepted(_transfer_fact(context, body, registration, after))
 
@@ -146,7 +150,7 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         ticket.number for ticket in registration.tickets_and_donations() if ticket.box is None
     }
     after.seats = tuple(
-        _with_next_holder(context, ticket) if ticket.number in contact_ticket_numbers else ticket
+        with_next_holder(context, ticket) if ticket.number in contact_ticket_numbers else ticket
         for ticket in registration.seats
     )
     if body.person == registration.person:
@@ -370,7 +374,7 @@ def _corrected_ticket(context: Context, ticket: Ticket, mailed: Sequence[Ticket]
     only if it was `mailed` to the contact.
     """
     if ticket.box is None and ticket.checked_in_ms is None:
-        return _with_next_holder(context, ticket)
+        return with_next_holder(context, ticket)
     if ticket in mailed:
         changed = with_new_code(context, ticket)
         # Listing the version in `renewed` keeps the attendee's own link valid.
@@ -382,10 +386,10 @@ def with_new_code(context: Context, ticket: Ticket) -> Ticket:
     """Return the ticket with a new holder version, and thus a new code, for the same attendee."""
     # Without `claimed`, the higher version would make a guest's ticket look transferred.
     claimed = ticket.box is not None and not ticket.is_transferred
-    return replace(_with_next_holder(context, ticket), claimed=claimed or UNSET)
+    return replace(with_next_holder(context, ticket), claimed=claimed or UNSET)
 
 
-def _with_next_holder(context: Context, ticket: Ticket) -> Ticket:
+def with_next_holder(context: Context, ticket: Ticket) -> Ticket:
     """Return the ticket with its next holder version.
 
     After a restore from backup, versions jump to `holder_floor`, so that a version which was issued and lost

@@ -12,8 +12,6 @@ from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from msgspec import UNSET
-
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.encryption import DecryptionError
@@ -34,7 +32,9 @@ async def recover_bookings(session: RestoreSession) -> None:
         async for event, registration in _registrations(session.foundation.ports.queries):
             if event.spec.series is not None:
                 await features.series.rebooking.resume(registration, event)
-            if registration.booking is not UNSET:  # keep the first per event; later ones are transfers
+            is_replacement = registration.account and registration.account.origin
+            if registration.booking and not is_replacement:
+                # Keep the first per event; later ones are transfers.
                 bookings[event.organizer, registration.booking].setdefault(event.id, registration.id)
             if registration.card:
                 passes.append((event.organizer, registration))

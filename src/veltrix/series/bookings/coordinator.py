@@ -21,7 +21,7 @@ from typing import Final, Protocol
 
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import without_cancelled_events
+from veltrix.commands.booked_occurrences import booking_member, without_cancelled_events
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
@@ -29,7 +29,12 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Cancel, ConfirmHold, Envelope, ReleaseHold, ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import partition_of
-from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
+from veltrix.domain.money.bookings import (
+    awaits_payment,
+    is_held_until_paid,
+    is_incomplete,
+    shared_deadline_ms,
+)
 from veltrix.domain.notices import payment_request_ms
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.outcomes import Outcome, Refusal
@@ -53,7 +58,7 @@ _ABANDONED_MS: Final = 60_000
 _DEADLINE_GRACE_MS: Final = 30_000
 """How long after the payment deadline a held booking is checked. A payment triggers the check immediately."""
 _TRANSFER_CHECK_MS: Final = 3_600_000
-"""How often a booking that waits for a bank transfer is checked for dates that were paid one by one."""
+"""How often a booking that waits for a bank transfer is checked for single payments and new deadlines."""
 
 _Command = ConfirmHold | ReleaseHold | Cancel | ReturnMoney
 
@@ -129,13 +134,13 @@ class BookingCoordinator:
             booking = Booking(
                 [BookingEntry(event, "", registration_id) for event, registration_id in registrations.items()]
             )
-            loaded = {
-                registration.id: registration for registration in await self._load_registrations(booking)
-            }
             # The registration with the invoice must come first.
-            booking.dates.sort(key=lambda occurrence: not _is_invoiced(loaded[occurrence.registration]))
-            booking.stage = _recovered_stage(loaded.values())
-            if booking.stage is BookingStage.RELEASING and await self._awaits_bank_transfer(loaded.values()):
+            originals = await asyncio.gather(*map(self._ports.queries.registration, registrations.values()))
+            invoiced_ids = {original.id for original in originals if original and _is_invoiced(original)}
+            booking.dates.sort(key=lambda occurrence: occurrence.registration not in invoiced_ids)
+            loaded = await self._load_registrations(booking)
+            booking.stage = _recovered_stage(loaded)
+            if booking.stage is BookingStage.RELEASING and await self._awaits_bank_transfer(booking, loaded):
                 booking.stage = BookingStage.HELD
             await self.records.add(self.records.new(organizer, booking_id, booking, now_ms, due_ms=now_ms))
 
@@ -160,9 +165,15 @@ class BookingCoordinator:
         if booking.announced:
             booking.announced = sorted({*booking.announced, *booking.paid})
             needs_confirmation_mail = booking.announced != record.value.announced
-        needs_payment_request = booking.payment_requested != record.value.payment_requested
+        needs_payment_request = (
+            booking.payment_requested != record.value.payment_requested
+            or booking.replacements != record.value.replacements
+            or booking.pay_by_ms < record.value.pay_by_ms
+        )
         if needs_payment_request:  # before saving, so that a crash cannot lose the mails
-            await self._mails.request_payment(record.document.organizer, record.id, booking)
+            await self._mails.request_payment(
+                record.document.organizer, record.id, booking, is_update=record.value.payment_requested
+            )
         if needs_confirmation_mail:
             await self._mails.notify_confirmed(record.document.organizer, record.id, booking)
         saved = await self.records.change(record, booking, due_ms=due_ms)
@@ -232,7 +243,7 @@ class BookingCoordinator:
         registrations = await self._load_registrations(booking)
         untransferred = [registration for registration in registrations if not registration.is_passed_on]
         registrations = await without_cancelled_events(self._event_cache, untransferred) or registrations
-        if await self._awaits_bank_transfer(registrations):
+        if await self._awaits_bank_transfer(booking, registrations):
             return await self._check_bank_transfer(record, booking, registrations, now_ms)
         unpaid = [registration for registration in registrations if awaits_payment(registration)]
         if any(registration.status is RegistrationStatus.EXPIRED for registration in registrations):
@@ -249,18 +260,21 @@ class BookingCoordinator:
             + _DEADLINE_GRACE_MS
         )
 
-    async def _awaits_bank_transfer(self, registrations: Iterable[Registration]) -> bool:
+    async def _awaits_bank_transfer(self, booking: Booking, registrations: Sequence[Registration]) -> bool:
         """Return whether the booking must wait for a bank transfer and its first occurrence has not expired.
 
         Courses (series sold only as a whole) and bookings made by the organizer do not wait: they are
-        confirmed before the transfer arrives.
+        confirmed before the transfer arrives. After a rebooking, another occurrence may be the first to be
+        paid.
         """
+        replacements = _replacements(booking, registrations)
+        is_partly_paid = bool(replacements and booking.paid)
         for registration in registrations:
             by_transfer = registration.payment and registration.payment.method is PaymentMethod.TRANSFER
-            if by_transfer and registration.source is Source.PUBLIC:
+            if by_transfer and (registration.source is Source.PUBLIC or replacements):
                 event = (await self._event_cache.find(registration.event)).event
                 if await self._series_reader.is_sold_individually(event):
-                    return registration.status is not RegistrationStatus.EXPIRED
+                    return is_partly_paid or registration.status is not RegistrationStatus.EXPIRED
         return False
 
     async def _check_bank_transfer(
@@ -275,6 +289,10 @@ class BookingCoordinator:
         """
         if _is_payment_partly_recorded(registrations):  # one mail confirms all that it pays for
             return now_ms + _RETRY_MS
+        replacements = _replacements(booking, registrations)
+        if not all(new.account and new.account.origin for new in replacements):  # prices are in transit
+            return now_ms + _RETRY_MS
+        booking.replacements = sorted({*booking.replacements, *(new.id for new in replacements)})
         deadlines_ms, expired = [], []
         for registration in registrations:
             if is_held_until_paid(registration):
@@ -288,6 +306,7 @@ class BookingCoordinator:
             elif registration.status in ACTIVE:
                 booking.announced.append(registration.id)
         if deadlines_ms:
+            booking.pay_by_ms = shared_deadline_ms(filter(is_held_until_paid, registrations)) or 0
             booking.payment_requested = True
             return min(now_ms + _TRANSFER_CHECK_MS, *deadlines_ms)
         await self._mails.notify_released(record.document.organizer, record.id, expired)
@@ -399,7 +418,7 @@ class BookingCoordinator:
             # Make sure that the following reads are not stale.
             await queries.sync_reads()
         loaded = await asyncio.gather(
-            *(queries.registration(occurrence.registration) for occurrence in occurrences)
+            *(booking_member(queries, occurrence.registration) for occurrence in occurrences)
         )
         return [registration for registration in loaded if registration is not None]
 
@@ -422,6 +441,12 @@ def _undecided(booking: Booking) -> list[BookingEntry]:
         return []
     undecided = [occurrence for occurrence in booking.dates if not occurrence.is_decided]
     return sorted(undecided, key=lambda occurrence: occurrence.event)
+
+
+def _replacements(booking: Booking, registrations: Iterable[Registration]) -> list[Registration]:
+    """The registrations that a rebooking has put in place of the booked ones."""
+    booked_ids = {occurrence.registration for occurrence in booking.dates}
+    return [registration for registration in registrations if registration.id not in booked_ids]
 
 
 def _is_invoiced(registration: Registration) -> bool:

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.formatting.bank_transfers import BankTransferView
 from veltrix.formatting.mail_cards import EventCard
 from veltrix.messaging.direct_mail_rendering import DirectMail
-from veltrix.series.bookings.bank_transfer import BankTransferView
 
 
 class RefundSummary(NamedTuple):

@@ -20,6 +20,7 @@ from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
+    booking_member,
     booking_statement,
     is_same_person,
     total_amount_due,
@@ -29,7 +30,7 @@ from veltrix.commands.calendar_sequence import calendar_entries, latest_sequence
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.money.bookings import is_held_until_paid
+from veltrix.domain.money.bookings import is_held_until_paid, shared_deadline_ms
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import was_paid
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
@@ -50,7 +51,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.bookings import Booking
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.series.bookings.bank_transfer import bank_transfer_view
+from veltrix.series.bookings.bank_transfer import shared_transfer_view
 from veltrix.series.bookings.mail_values import (
     BookingCancelledMail,
     BookingConfirmedMail,
@@ -91,11 +92,15 @@ class BookingMails:
         self._deliverability = deliverability
         self._mailer = mailer
 
-    async def request_payment(self, organizer: str, booking_id: str, booking: Booking) -> None:
-        """Send the payment request once, unless the booking is paid."""
+    async def request_payment(
+        self, organizer: str, booking_id: str, booking: Booking, *, is_update: bool
+    ) -> None:
+        """Send the payment request unless the booking is paid. An update has other dates or is due sooner."""
         booked = await self._active_registrations(booking)
         if any(is_held_until_paid(registration) for registration, _ in booked):
             dedup_key = f"{booking_id} held"
+            if is_update:
+                dedup_key += f" {len(booking.replacements)} {booking.pay_by_ms}"
             await self._send(organizer, booked, self._payment_request_mail, dedup_key, NoticeKind.HELD)
 
     async def notify_confirmed(self, organizer: str, booking_id: str, booking: Booking) -> None:
@@ -116,7 +121,9 @@ class BookingMails:
 
     async def _active_registrations(self, booking: Booking) -> BookedRegistrations:
         """The active registrations that the buyer still holds, for dates that take place."""
-        loaded = [await self._queries.registration(occurrence.registration) for occurrence in booking.dates]
+        loaded = [
+            await booking_member(self._queries, occurrence.registration) for occurrence in booking.dates
+        ]
         registrations = [
             registration
             for registration in loaded
@@ -201,16 +208,17 @@ class BookingMails:
     ) -> None:
         """Send a mail to the booking's contact, unless they were erased or their address gets no mail."""
         (first, spec) = booked[0]
-        person = (await decrypt_registrations(self._vault, [first]))[0].person
+        registrations = [registration for registration, _ in booked]
+        contacts = [data.person for data in await decrypt_registrations(self._vault, registrations)]
+        person = contacts[0]
         if person is None or not person.email:
             return
+        combined = max(contact.combined for contact in contacts if contact)
         if (
             # An address over its mail limit gets one combined mail instead, unless something was paid.
-            person.combined
-            and not any(was_paid(registration) for registration, _ in booked)
-            and await self._withheld.is_combined(
-                organizer, person.email, person.combined, self._clock.now_ms()
-            )
+            combined
+            and not any(map(was_paid, registrations))
+            and await self._withheld.is_combined(organizer, person.email, combined, self._clock.now_ms())
         ):
             return
         if await self._deliverability.delivery_problem(organizer, person.email) in (
@@ -226,7 +234,8 @@ class BookingMails:
             event = replace(
                 (await self._event_cache.find(first.event)).event, spec=scheduled_for(first, spec)
             )
-            notice = ReplacedNotice(replaces, event, first, person.locale, self._page_url(first))
+            shown = replace(first, hold_deadline_ms=shared_deadline_ms(registrations))
+            notice = ReplacedNotice(replaces, event, shown, person.locale, self._page_url(first))
             mail = replace(mail, replaces=notice)
         await self._mailer.send(
             organizer, person.email, person.name, mail, dedup_key=dedup_key, order=order_of(first)
@@ -297,14 +306,14 @@ class BookingMails:
     async def _payment_request_mail(self, booked: BookedRegistrations, fmt: Formatter) -> DirectMail:
         (first, spec), occurrences = booked[0], await self._with_events(booked)
         due_minor = total_amount_due(occurrences)
-        deadlines_ms = [registration.hold_deadline_ms for registration, _ in booked]
+        deadline_ms = shared_deadline_ms(registration for registration, _ in booked)
         return BookingHeldMail(
             fmt.language,
             title=_titles(booked, fmt),
             card=_summary_card(booked, fmt),
-            deadline=event_deadline(min(filter(None, deadlines_ms), default=fmt.now_ms), spec, fmt),
+            deadline=event_deadline(deadline_ms or fmt.now_ms, spec, fmt),
             amount=_format_amount(due_minor, booked, fmt),
-            bank_transfer=bank_transfer_view(occurrences, due_minor, fmt),
+            bank_transfer=shared_transfer_view(occurrences, due_minor, fmt),
             url=self._page_url(first),
         )
 
@@ -334,7 +343,7 @@ class BookingMails:
                 spec.form, first, replace(personal_data, seats={}), fmt.language
             ),
             practice=first.is_test_mode,
-            bank_transfer=bank_transfer_view(occurrences, due_minor, fmt),
+            bank_transfer=shared_transfer_view(occurrences, due_minor, fmt),
             url=self._page_url(first),
             calendar=await self._calendar(booked, RegistrationStatus.CONFIRMED),
         )

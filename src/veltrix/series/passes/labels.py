@@ -27,6 +27,15 @@ def pass_sale_title(series_title: Text, languages: Sequence[str]) -> dict[str, A
     return {"default": series_title.default, "values": values}
 
 
+def gift_sale_title(sale_title: Mapping[str, Any]) -> dict[str, Any]:
+    """Reword the result of `pass_sale_title` for a sale whose passes all have one visit."""
+    values = {
+        tag: _pass_words(tag)["gift_title"].format(title=series_title_in(title, tag))
+        for tag, title in sale_title["values"].items()
+    }
+    return {**sale_title, "values": values}
+
+
 def series_title_in(sale_title: str, language: str) -> str:
     """Extract the series' title from a title that `pass_sale_title` generated.
 

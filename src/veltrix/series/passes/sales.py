@@ -16,11 +16,14 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
+from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus, SeriesMembership
+from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.passes import pass_state, pass_terms_of, total_visits, valid_until_ms, visits_left
+from veltrix.domain.rules_versions import Fix
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus, NoProgress
 from veltrix.ports.access import ApiKey, Scope
@@ -49,9 +52,10 @@ _SLUG_CONFLICTS: Final = ("slug_taken", "key_reused")
 
 class CardOffer(msgspec.Struct, forbid_unknown_fields=True):
     """A pass to sell: `visits` to any dates of the series, within `months` after it was bought. `ticket` is
-    the category that each visit books; default: the first one."""
+    the category that each visit books; default: the first one. Holders can give away a pass with one
+    visit."""
 
-    visits: Annotated[int, Meta(ge=2, le=limits.CARD_VISITS_MAX)]
+    visits: Annotated[int, Meta(ge=1, le=limits.CARD_VISITS_MAX)]
     price: PriceIn
     months: Annotated[int, Meta(ge=1, le=limits.CARD_MONTHS_MAX)] = 12
     ticket: Annotated[str, Meta(min_length=1, max_length=64)] | None = None
@@ -109,6 +113,7 @@ class PassSaleOperations:
         store: SeriesStore,
         requests: JobApiClient,
         sync: PassSaleSync,
+        gateway: CommandGateway,
     ) -> None:
         self._queries = queries
         self._clock = clock
@@ -118,6 +123,7 @@ class PassSaleOperations:
         self._store = store
         self._requests = requests
         self._sync = sync
+        self._gateway = gateway
         self.job_kind = JobKind("series-card", PassOfferParams, NoProgress, self.step)
 
     @Operation(
@@ -148,7 +154,7 @@ class PassSaleOperations:
         filters_by_event=True,
         example={"visits": 10, "price": {"amount_minor": 9000, "currency": "EUR"}},
         returns="All passes of the series",
-        problems=("unknown_series", "overloaded"),
+        problems=("unknown_series", "overloaded", "upgrade_in_progress"),
     )
     async def offer(
         self, request: HttpRequest, organizer: str, key: ApiKey, series_id: str, body: CardOffer
@@ -162,6 +168,8 @@ class PassSaleOperations:
         sale = await self._active_sale(series)
         if sale is not None and (currency := sale.spec.categories[0].currency) != body.price.currency:
             raise invalid_body(FieldFault("/price/currency", "other_currency", {"currency": currency}))
+        if body.visits == 1 and series.events:
+            await self._gateway.require_rules(partition_of(series.events[-1]), Fix.GIFT_PASSES.since)
         tax = pass_tax(ticket_types[ticket_type_key], body.price.amount_minor)
         params = PassOfferParams(series_id, ticket_type_key, body.visits, body.months, body.price, **tax)
         # The request's idempotency key makes a retry find the same job.
@@ -288,7 +296,7 @@ class PassSaleOperations:
             "pools": [{"key": _POOL, "capacity": _PASSES_MAX}],
             "categories": ticket_types,
             "seats_per_registration": 1,
-            # Buyers can neither transfer nor cancel a pass.
+            # Buyers can neither transfer nor cancel a pass, but see `is_gift_pass`.
             "passing_on": False,
             "returning": False,
             "reminders": [],
@@ -301,7 +309,7 @@ def _pass_ticket_type(
     """Return the sale's ticket type for one offer. `params.ticket` is the type that each visit books."""
     return {
         "key": key,
-        "title": pass_text("kind", languages, visits=params.visits),
+        "title": pass_text("gift" if params.visits == 1 else "kind", languages, visits=params.visits),
         "summary": pass_summary(params.months, series.ticket_name(params.ticket), languages),
         "price": params.price,
         "tax_percent": params.tax_percent,

@@ -20,7 +20,7 @@ import msgspec
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.events.event import Event, QuestionKind, SeriesAnnouncement, SeriesMembership, Text
-from veltrix.events.copies import copy_request_body
+from veltrix.events.copies import body_of_spec
 from veltrix.formatting.formats import written_languages
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, NoProgress
@@ -29,11 +29,11 @@ from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
 from veltrix.schemas.event_parsing import parse_event_spec
-from veltrix.schemas.events import EventIn, editable_fields, event_out
+from veltrix.schemas.events import EventIn, editable_fields
 from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, is_finite
 from veltrix.series.occupancy import PUBLISHED_STATUSES
 from veltrix.series.occurrence_generator import active_occurrences, series_api_key, template_title
-from veltrix.series.passes.labels import pass_sale_title, pass_text, series_title_in
+from veltrix.series.passes.labels import gift_sale_title, pass_sale_title, pass_text, series_title_in
 from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION
 from veltrix.series.records import PassSaleSettings, Series, SeriesStore
 from veltrix.web.problems import Problem
@@ -104,8 +104,7 @@ class PassSaleSync:
             if view is not None and view.event.status in PUBLISHED_STATUSES:
                 # `hashes` holds the event's key, which decrypts the texts of its access codes.
                 hashes = (await self._event_cache.find(view.event.id)).hashes
-                event_body = msgspec.to_builtins(event_out(view.event, url="", full=True, hashes=hashes))
-                occurrence_body = copy_request_body(event_body)
+                occurrence_body = body_of_spec(view.event.spec, hashes)
                 on_sale = True
                 break
         last_start = "" if is_endless else max((occurrence.starts for occurrence in series.dates), default="")
@@ -253,9 +252,10 @@ def pass_sale_fields(
         for name in _CODE_LISTS
     }
     default_end = f"{datetime.fromisoformat(starts_local) + _ENDLESS_SALE_DURATION:{LOCAL_TIME_FORMAT}}"
-    return (
-        settings.fields | codes | {"ends_at": settings.last if settings.last > starts_local else default_end}
-    )
+    fields = settings.fields | codes
+    if {ticket_type["card"]["visits"] for ticket_type in ticket_types if ticket_type["card"]} == {1}:
+        fields["title"] = gift_sale_title(fields["title"])
+    return fields | {"ends_at": settings.last if settings.last > starts_local else default_end}
 
 
 def pass_tax(ticket_type: Mapping[str, Any], price_minor: int) -> dict[str, Any]:

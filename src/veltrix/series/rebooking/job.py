@@ -35,6 +35,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.money.bookings import awaits_shared_transfer
 from veltrix.domain.money.moved_terms import rebooked_terms
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import all_steps
@@ -87,6 +88,8 @@ class Departure(msgspec.Struct):
     new_seats: tuple[int, ...]
     confirm: bool
     """Whether to confirm the new registration even if it is not fully paid."""
+    shared_deadline_ms: int | msgspec.UnsetType = UNSET
+    """See `JoinOccurrence`."""
 
 
 class RebookingProgress(msgspec.Struct, omit_defaults=True):
@@ -94,6 +97,8 @@ class RebookingProgress(msgspec.Struct, omit_defaults=True):
     departure: Departure | None = None
     refused_joins: int = 0
     """How often `JoinOccurrence` was refused. The count gives each retry a new command id."""
+    holders: list[int] = []
+    """The holder version of each old ticket when the ticket was copied."""
 
 
 _Context = JobContext[RebookingParams, RebookingProgress]
@@ -131,6 +136,7 @@ class RebookingJob:
             return 0
         if not progress.new_registration:
             progress.new_registration = (await self._hold_seats(context, old)).id
+            progress.holders = _holder_versions(old)
             return 0
         new = await self._replacements.load(progress.new_registration)
         if progress.departure is None:
@@ -160,14 +166,18 @@ class RebookingJob:
         new_ticket_numbers = tuple(ticket.number for ticket in _tickets_with_addons(new))
         context.progress.new_registration = new.id
         context.progress.departure = Departure(
-            version=old.version, old_seats=(), new_seats=new_ticket_numbers, confirm=is_paid
+            version=old.version,
+            old_seats=(),
+            new_seats=new_ticket_numbers,
+            confirm=is_paid,
+            shared_deadline_ms=(new.booking == old.booking and new.hold_deadline_ms) or UNSET,
         )
         return True
 
     async def _hold_seats(self, context: _Context, old: Registration) -> Registration:
         """Claim `old`, so that no other job rebooks it, and create the new registration on hold."""
         target_id = context.params.to
-        booking_id = rebooking_booking_id(context.id)
+        booking_id = old.booking if awaits_shared_transfer(old) else rebooking_booking_id(context.id)
         await self._replacements.claim(context.organizer, old, RebookingRecord(target_id, job=context.id))
         # The new registration is copied from `old`, so put the chosen entry time into a local copy of it.
         if slot := context.params.slot:
@@ -194,11 +204,14 @@ class RebookingJob:
         """Pair the old tickets with the new ones, or abort the job if they do not match."""
         old_tickets, new_tickets = _tickets_with_addons(old), _tickets_with_addons(new)
         target = (await self._event_cache.latest(new.event)).event
+        stays_in_booking = new.booking == old.booking
         # A new ticket may be at another price step of the same type (regular instead of early bird).
         if (
             new.status not in SEATED
             or target.status is EventStatus.CANCELLED
             or not all(ticket.has_place for ticket in new_tickets)
+            or context.progress.holders not in ([], _holder_versions(old))
+            or stays_in_booking != awaits_shared_transfer(old)
             or len(old_tickets) != len(new_tickets)
             or any(
                 target.spec.ticket_type(new_ticket.category)
@@ -213,6 +226,7 @@ class RebookingJob:
             old_seats=tuple(ticket.number for ticket in old_tickets),
             new_seats=tuple(ticket.number for ticket in new_tickets),
             confirm=keeps_confirmation(event, old),
+            shared_deadline_ms=(stays_in_booking and old.hold_deadline_ms) or UNSET,
         )
 
     async def _leave(self, context: _Context, old: Registration, departure: Departure) -> DecidedCommand:
@@ -264,9 +278,11 @@ class RebookingJob:
                 ),
                 terms=rebooked_terms(source.event, old, target.event.spec, new) if old.payment else UNSET,
                 test_payments=old.account.test_payments or UNSET,
+                shared_deadline_ms=departure.shared_deadline_ms,
             )
         decision = await self._submit(context, new, command, f"join-{progress.refused_joins}")
         if decision.outcome is Outcome.ACCEPTED:
+            await replacements.review_booking(organizer, old, new)
             return None
         _log.warning("job_interrupted", job=context.id, kind=self.job_kind.name, error=decision.detail)
         progress.refused_joins += 1
@@ -299,6 +315,10 @@ class RebookingJob:
 
 def has_joined(old: Registration, new: Registration) -> bool:
     return new.account is not UNSET and new.account.origin == old.id
+
+
+def _holder_versions(registration: Registration) -> list[int]:
+    return [ticket.holder for ticket in _tickets_with_addons(registration)]
 
 
 def _moved_discount(ticket: Ticket, source: CachedEvent, target: CachedEvent) -> MovedDiscount:

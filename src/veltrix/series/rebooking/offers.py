@@ -20,7 +20,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, TicketType
-from veltrix.domain.money.bookings import is_incomplete
+from veltrix.domain.money.bookings import awaits_shared_transfer, is_incomplete
 from veltrix.domain.money.refunds import has_full_refund_offer
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.orders.registration import (
@@ -39,7 +39,7 @@ from veltrix.series.occupancy import PUBLISHED_STATUSES, occupancy_of, ticket_ty
 from veltrix.series.occurrence_generator import series_api_key, upcoming_occurrences
 from veltrix.series.rebooking.job import RebookingJob, RebookingParams, has_joined
 from veltrix.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebookingJob
-from veltrix.series.rebooking.replacement import Replacements
+from veltrix.series.rebooking.replacement import Replacements, payment_method_at
 from veltrix.series.records import Series, SeriesStore
 from veltrix.web.problems import Problem, refusal_params
 from veltrix.web.requests import HttpRequest
@@ -108,7 +108,10 @@ class Rebookings:
             return None
         if series.only_together and event.status is not EventStatus.CANCELLED:
             return None
-        if not await self._rules_can_move(registration, event.id):
+        if not await self._rules_can_move(registration, event.id) or (
+            is_incomplete(registration)
+            and not await self.replacements.is_transfer_requested(event.organizer, registration)
+        ):
             return None
         if (
             event.status is EventStatus.CANCELLED
@@ -159,6 +162,7 @@ class Rebookings:
                     has_room_for(view, registration, now_ms, slot_key)
                     for slot_key in ("", *(slot.key for slot in entry_times(view.event.spec, registration)))
                 )
+                and _fits_shared_transfer(view.event.spec, event.spec, registration, now_ms)
                 and await self._policy_allows(view, event, registration, by_staff=by_staff)
                 and await self._rules_can_move(registration, occurrence.event)
                 and (allows_duplicate or not await self._is_registered(occurrence.event, email))
@@ -189,6 +193,9 @@ class Rebookings:
 
         Tickets that were transferred or have terms `arranged` by staff require a version with the journal.
         """
+        if is_incomplete(registration):
+            partition = (await self._event_cache.find(event_id)).partition
+            return await self._gateway.has_rules(partition, Fix.SHARED_TRANSFER.since)
         if all(ticket.passed_on is UNSET and ticket.arranged is UNSET for ticket in registration.seats):
             return True
         return await self._has_journal(event_id)
@@ -381,6 +388,18 @@ class Rebookings:
         )
 
 
+def _fits_shared_transfer(
+    target: EventSpec, source: EventSpec, registration: Registration, now_ms: int
+) -> bool:
+    """Whether a bank transfer that the registration's booking awaits can also pay for the target."""
+    if not awaits_shared_transfer(registration):
+        return True
+    ibans = {
+        spec.payment.transfer.iban for spec in (source, target) if spec.payment and spec.payment.transfer
+    }
+    return len(ibans) == 1 and payment_method_at(target, registration, now_ms) is not None
+
+
 def _regular_minor(ticket_type: TicketType) -> int:
     """Return the price before discounts, or the minimum if buyers choose what to pay."""
     return ticket_type.price_minor if ticket_type.minimum_minor is None else ticket_type.minimum_minor
@@ -395,8 +414,6 @@ def _may_rebook(
 ) -> bool:
     """Whether the series allows rebooking and its deadline has not passed. Neither matters if the occurrence
     was cancelled or moved, or for staff. Tickets that were checked in are never rebooked."""
-    if is_incomplete(registration):  # it is paid together with the rest of its booking
-        return False
     if any(ticket.checked_in_ms is not None for ticket in registration.seats):
         return False
     if event.status is EventStatus.CANCELLED or has_full_refund_offer(event.spec, registration, now_ms):

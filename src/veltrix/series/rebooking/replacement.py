@@ -1,8 +1,8 @@
 """Creates the replacement registration for a rebooking (a move to another occurrence of a series).
 
-When Ada moves from Tuesday's class to Friday's, a background job calls `Replacements.register`. It rebuilds
-her request from the `old` registration, with the same attendees, tickets and answers, and submits it for
-Friday on the organizer's behalf. Moving the money and ending the old registration are left to the job.
+When Ada moves from Tuesday's class to Friday's, a background job calls `Replacements.register`. It submits
+a copy of the `old` registration for Friday on the organizer's behalf. Moving the money and ending the old
+registration are left to the job.
 
 `Problem("overloaded")` makes the job retry its step, and `Problem("date_taken")` makes it fail.
 """
@@ -23,11 +23,11 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
-    Envelope,
     Register,
 )
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
+from veltrix.domain.money.bookings import awaits_payment, awaits_shared_transfer
 from veltrix.domain.money.refunds import cancellation_refund_percent
 from veltrix.domain.orders.registration import (
     ACTIVE,
@@ -37,7 +37,6 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Outcome, Refusal
-from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import if_rebooked, statement_of
@@ -54,17 +53,17 @@ from veltrix.records.bookings import (
     rebooking_records,
 )
 from veltrix.records.store import Record
-from veltrix.registrations.register import RegisterHandler
+from veltrix.registrations.register import InvoiceWishBuilder
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import (
     AttendeeIn,
     Buyer,
-    ConsentIn,
     Contact,
     RegisterBody,
     SeatIn,
-    TimedAddOnIn,
 )
+from veltrix.schemas.registration_responses import attendee_out
+from veltrix.series.rebooking.copying import RegistrationCopier, copied_indexes
 from veltrix.series.records import SeriesStore
 from veltrix.web.problems import Problem
 
@@ -86,13 +85,15 @@ class Replacements:
         event_cache: EventCache,
         submitter: CommandSubmitter,
         series_store: SeriesStore,
-        register: RegisterHandler,
+        copier: RegistrationCopier,
+        build_invoice_request: InvoiceWishBuilder,
     ) -> None:
         self._ports = ports
         self._event_cache = event_cache
         self._submitter = submitter
         self._series_store = series_store
-        self._register = register
+        self._copier = copier
+        self._build_invoice_request = build_invoice_request
         self._bookings = booking_records(ports.documents, signer, ports.entropy)
         self.claims = rebooking_records(ports.documents, signer, ports.entropy)
 
@@ -128,13 +129,12 @@ class Replacements:
         request = RequestIdentity(
             ROUTE, context.job.by, f"{context.id}-register", is_key_generated=False, actor=Actor.ORGANIZER
         )
-        existing_decision = await self._ports.queries.decision(
-            self._submitter.command_id(request, cached_event)
-        )
+        command_id = self._submitter.command_id(request, cached_event)
+        existing_decision = await self._ports.queries.decision(command_id)
         if existing_decision is None:
-            envelope = await self._build_envelope(request, old, cached_event, buyer, network)
-            assert isinstance(envelope.body, Register)
-            envelope.body = amend_command(envelope.body)
+            command = amend_command(await self._build_command(command_id, old, cached_event, buyer, network))
+            envelope = self._submitter.envelope(request, cached_event, command, old.id.encode())
+            await self._submitter.mail_limit.mark_rebooking(envelope, old)
             outcome = await self._submitter.gateway.append_and_wait(
                 envelope, cached_event.partition, limits.WAIT_DEFAULT_S, ""
             )
@@ -169,7 +169,7 @@ class Replacements:
         `new` has a booking of its own, whose `instead_of` names the original one even after several
         rebookings. A ticket that was transferred to somebody else is not linked.
         """
-        if old.booking is UNSET or old.is_passed_on or new.booking is UNSET:
+        if old.booking is UNSET or old.is_passed_on or new.booking is UNSET or new.booking == old.booking:
             return
         old_booking = await self._bookings.get(organizer, old.booking)
         original_booking_id = (
@@ -183,6 +183,22 @@ class Replacements:
         await self._bookings.add(
             self._bookings.new(organizer, new.booking, booking, self._ports.clock.now_ms())
         )
+
+    async def is_transfer_requested(self, organizer: str, held: Registration) -> bool:
+        """Whether the booking of `held` has all its seats, and waits only for its bank transfer."""
+        record = await self._bookings.get(organizer, held.booking or "")
+        if record is None or not awaits_payment(held, PaymentMethod.TRANSFER):
+            return False
+        booking = record.value
+        # A replacement is not ready before it has received the prices of its `origin`.
+        is_ready = held.source is Source.PUBLIC or bool(held.account and held.account.origin)
+        return is_ready and booking.payment_requested and booking.stage is not BookingStage.RELEASING
+
+    async def review_booking(self, organizer: str, old: Registration, new: Registration) -> None:
+        """If `new` has stayed in an unpaid booking, let that booking request its transfer again."""
+        if new.booking and new.booking == old.booking:
+            record = await self._bookings.get(organizer, new.booking)
+            await self._bookings.make_due(record, self._ports.clock.now_ms())
 
     async def refunds_from_ms(self, registration: Registration, event: Event) -> int | None:
         """Return the start time from which refund deadlines count after a rebooking; None for the new start.
@@ -205,14 +221,14 @@ class Replacements:
         percent = cancellation_refund_percent(event.spec, registration, self._ports.clock.now_ms())
         return None if percent in (None, _FULL_REFUND_PERCENT) else anchor_ms
 
-    async def _build_envelope(
+    async def _build_command(
         self,
-        request: RequestIdentity,
+        command_id: str,
         old: Registration,
         target: CachedEvent,
         buyer: Buyer | None,
         network: str | msgspec.UnsetType,
-    ) -> Envelope:
+    ) -> Register:
         if old.status not in ACTIVE:  # it has ended since the job was started
             raise Problem("date_taken")
         (decrypted,) = await decrypt_registrations(self._ports.vault, [old])
@@ -221,33 +237,29 @@ class Replacements:
             raise Problem("person_erased")
         await self._submitter.gateway.require_rules(target.partition, Since.REBOOKING)
         old_event = (await self._event_cache.latest(old.event)).event
-        body = _request_body(old, decrypted, person, target.event.spec)
-        body.payment = _payment_method(old, target.event.spec, self._ports.clock.now_ms()) or UNSET
-        body.invoice = buyer or UNSET
+        spec = target.event.spec
         old_start = scheduled_for(old, old_event.spec).starts_local
-        envelope = await self._register.build_envelope(
-            request, target, body, Source.ORGANIZER, person.locale,
-            instead_of=DateBefore(old_start, person.booked_with_others(old)),
-            entry_before=await self._calendar_entry(old, person),
-        )  # fmt: skip
-        await self._submitter.mail_limit.mark_rebooking(envelope, old)
-        assert isinstance(envelope.body, Register)
-        # Ask for the same reserved seats in the target's seating plan.
-        if target.event.spec.hall and (seat_by_ticket_number := old.reserved_seats()):
-            envelope.body.spots = tuple(
-                seat_by_ticket_number.get(ticket.number) for ticket in old.tickets_and_donations()
+        person.entry = await self._calendar_entry(old, person)
+        person.instead_of = DateBefore(old_start, person.booked_with_others(old))
+        if not awaits_shared_transfer(old):  # otherwise the booking's mails still cover this occurrence
+            person.quiet = person.listed = False
+        command = await self._copier.build_command(old, decrypted, target, command_id)
+        command.payment = payment_method_at(spec, old, self._ports.clock.now_ms()) or UNSET
+        if buyer:
+            body = _invoice_body(old, decrypted, person, buyer)
+            command.invoice = await self._build_invoice_request(
+                target, command_id, body, command, person.locale, 1, True
             )
         was_at_door = old.payment and old.payment.method is PaymentMethod.AT_DOOR
-        if was_at_door and old.seats[0].arranged and target.event.spec.payment and not body.payment:
+        if was_at_door and old.seats[0].arranged and spec.payment and not command.payment:
             # Keep it a box office sale, which may be paid at the door even if buyers are not offered that.
-            envelope.body.device = ""
+            command.device = ""
         # The origin (network and mailbox) is what the limits on unpaid tickets are counted by.
-        envelope.body.origin = origin_of(target, network, person.email)
+        command.origin = origin_of(target, network, person.email)
         anchor_ms = await self.refunds_from_ms(old, old_event)
-        starts_ms = target.event.spec.starts_ms()
-        if anchor_ms is not None and anchor_ms < starts_ms:
-            envelope.body.lead_ms = starts_ms - anchor_ms
-        return envelope
+        if anchor_ms is not None and anchor_ms < spec.starts_ms():
+            command.lead_ms = spec.starts_ms() - anchor_ms
+        return command
 
     async def _calendar_entry(self, registration: Registration, person: Person) -> EntryBefore | None:
         """The holder's calendar entry for the old occurrence; None if the event's cancellation has removed
@@ -278,7 +290,7 @@ def keeps_confirmation(event: Event, registration: Registration) -> bool:
     return registration.status is RegistrationStatus.CONFIRMED and not due_again_minor(event, registration)
 
 
-def _payment_method(registration: Registration, target: EventSpec, now_ms: int) -> PaymentMethod | None:
+def payment_method_at(target: EventSpec, registration: Registration, now_ms: int) -> PaymentMethod | None:
     """The order's payment method. None if the new date lacks that method, so that its default applies."""
     if not (registration.payment and (terms := target.payment)):
         return None
@@ -290,40 +302,10 @@ def _payment_method(registration: Registration, target: EventSpec, now_ms: int) 
     return registration.payment.method if is_offered[registration.payment.method] else None
 
 
-def _request_body(
-    registration: Registration, decrypted: PersonalData, person: Person, target: EventSpec
-) -> RegisterBody:
-    """Build a registration request with the same attendees, tickets, answers and chosen prices."""
-    tickets = []
-    attendees = dict(enumerate(person.attendees))
-    answers = dict(enumerate(person.seat_answers))
-    for index, ticket in enumerate(registration.seats):
-        if not ticket.active or ticket.addon is not UNSET:
-            continue
-        # A holder whose data is stored separately takes precedence over what the buyer entered at checkout.
-        guest = decrypted.seats.get(ticket.number)
-        addons = active_addons(registration, ticket.number)
-        attendee = guest or attendees.get(index)
-        ticket_type = target.ticket_type(ticket.category)
-        tickets.append(
-            SeatIn(
-                ticket.category,
-                AttendeeIn(attendee.name, attendee.email) if attendee else None,
-                guest.answers if guest else answers.get(index),
-                addons=[addon.category for addon in addons if not addon.slot] or UNSET,
-                price_minor=ticket.price_minor
-                if ticket_type and ticket_type.minimum_minor is not None
-                else UNSET,
-                slot=ticket.slot,
-                joins_group=bool(ticket.part_of) or UNSET,
-                timed_addons=[TimedAddOnIn(addon.category, addon.slot) for addon in addons if addon.slot]
-                or UNSET,
-            )
-        )
-    consents = [
-        ConsentIn(consent.key, consent.version, consent.time)
-        for consent in person.consents
-        if consent.withdrawn is None
+def _invoice_body(old: Registration, data: PersonalData, contact: Person, buyer: Buyer) -> RegisterBody:
+    """The names for the new invoice that the legacy job requests."""
+    tickets = [
+        SeatIn(old.seats[index].category, AttendeeIn((attendee_out(old, index, data) or contact).name))
+        for index in copied_indexes(old)
     ]
-    contact = Contact(person.name, person.email, person.locale)
-    return RegisterBody(contact, tickets, person.answers, metadata=person.metadata, consents=consents)
+    return RegisterBody(Contact(contact.name, contact.email), tickets, invoice=buyer)

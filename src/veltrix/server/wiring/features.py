@@ -67,7 +67,7 @@ from veltrix.registrations.invitation_links import InvitationLinks
 from veltrix.registrations.live.availability import SeatStreams
 from veltrix.registrations.live.changes import ChangeStreams
 from veltrix.registrations.live.queue_position import QueuePositionStreams
-from veltrix.registrations.register import RegisterHandler
+from veltrix.registrations.register import InvoiceWishBuilder, RegisterHandler
 from veltrix.registrations.transfer_offers import TransferOfferOperations
 from veltrix.series.bookings.booking_actions import BookingActions
 from veltrix.series.bookings.coordinator import BookingCoordinator
@@ -80,6 +80,7 @@ from veltrix.series.passes.operations import PassOperations
 from veltrix.series.passes.sales import PassSaleOperations
 from veltrix.series.passes.sync import PassSaleSync
 from veltrix.series.passes.visits import PassVisits
+from veltrix.series.rebooking.copying import RegistrationCopier
 from veltrix.series.rebooking.job import RebookingJob
 from veltrix.series.rebooking.offers import Rebookings
 from veltrix.series.rebooking.rebooking_legacy import FindBuyer, LegacyRebookingJob
@@ -246,7 +247,6 @@ class SeriesParts:
         base: Foundation,
         jobs: JobParts,
         mails: MailParts,
-        registrations: RegistrationParts,
         invoices: InvoiceService,
         refund_files: RefundFiles,
         alerts: LowBookingAlerts | None,
@@ -286,7 +286,7 @@ class SeriesParts:
             base.stores.message_barriers,
         )
         self.rebooking = _rebookings(
-            base, runner, self.generator.store, registrations.register, invoices.buyer, refund_files
+            base, runner, self.generator.store, invoices.build_invoice_request, invoices.buyer, refund_files
         )
 
         self.pass_sales = PassSaleOperations(
@@ -298,6 +298,7 @@ class SeriesParts:
             store,
             jobs.requests,
             self.pass_sync,
+            base.submitter.gateway,
         )
 
 
@@ -515,9 +516,7 @@ class Features:
         alerts = None if self.console is None else self.console.low_booking_alerts
         self.bank_refunds = BankRefundParts(base, self.mails, self.invoices)
         refund_files = self.bank_refunds.files
-        self.series = SeriesParts(
-            base, self.jobs, self.mails, self.registrations, self.invoices, refund_files, alerts, copier
-        )
+        self.series = SeriesParts(base, self.jobs, self.mails, self.invoices, refund_files, alerts, copier)
         self.passes = PassParts(base, self.registrations)
         self.bookings = BookingParts(
             base, self.jobs.runner, self.mails, self.registrations, self.passes, self.seat_availability
@@ -755,7 +754,7 @@ def _rebookings(
     base: Foundation,
     runner: JobRunner,
     store: SeriesStore,
-    register: RegisterHandler,
+    build_invoice_request: InvoiceWishBuilder,
     find_buyer: FindBuyer,
     refund_files: RefundFiles,
 ) -> Rebookings:
@@ -764,7 +763,10 @@ def _rebookings(
     gateway = base.submitter.gateway
     commands = base.system_commands
     accounts = base.stores.refund_accounts
-    replacements = Replacements(base.ports, base.signer, cache, base.submitter, store, register)
+    copier = RegistrationCopier(base.submitter, base.stores.answer_files)
+    replacements = Replacements(
+        base.ports, base.signer, cache, base.submitter, store, copier, build_invoice_request
+    )
     job = RebookingJob(clock, cache, gateway, commands, accounts, replacements)
     legacy_job = LegacyRebookingJob(clock, cache, commands, accounts, replacements, find_buyer)
     return Rebookings(

@@ -17,12 +17,12 @@ from typing import Final, NamedTuple
 from markupsafe import Markup
 
 from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.events.event import BankTransfer, Event, EventSpec
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.statement import Statement, holder_statement, if_cancelled, statement_of
-from veltrix.formatting.formats import format_iban
+from veltrix.formatting.bank_transfers import BankTransferView, describe_transfer
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.texts import texts
@@ -33,19 +33,6 @@ _OTHER_METHOD: Final = "by_hand"
 """The name for all other methods, such as cash."""
 _FAILED_ONLINE_METHOD: Final = "otherwise"
 """The name for online refunds that failed and must be paid in another way."""
-
-
-class BankTransferView(NamedTuple):
-    """The instructions for paying by bank transfer."""
-
-    asked: str
-    """The sentence that requests the amount due."""
-    account: BankTransfer
-    iban: str
-    reference: str
-    instructions: str
-    qr: str = ""
-    """The SVG of the QR code for banking apps; empty if there is none."""
 
 
 class PaymentView(NamedTuple):
@@ -123,22 +110,9 @@ def bank_transfer_view(
     fmt: Formatter,
 ) -> BankTransferView | None:
     """How to pay with this order's reference; None if the event takes no bank transfers."""
-    account = None if spec.payment is None else spec.payment.transfer
-    if account is None:
-        return None
-    reference = payment_reference(registration, order)
-    payment_request = texts(fmt.language, "pages")["please_transfer"].format(
-        amount=fmt.money(statement.due_minor, statement.currency),
-        deadline="" if deadline_ms is None else fmt.deadline(deadline_ms, spec.time_zone, "by"),
-    )
-    view = BankTransferView(
-        payment_request.strip(),
-        account,
-        format_iban(account.iban),
-        reference,
-        "" if account.instructions is None else account.instructions.best(fmt.language),
-    )
-    return with_transfer_code(view, statement.due_minor, statement.currency)
+    amount = fmt.money(statement.due_minor, statement.currency)
+    view = describe_transfer(spec, payment_reference(registration, order), amount, deadline_ms, fmt)
+    return view and with_transfer_code(view, statement.due_minor, statement.currency)
 
 
 def with_transfer_code(view: BankTransferView, due_minor: int, currency: str) -> BankTransferView:

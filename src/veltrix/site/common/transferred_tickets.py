@@ -18,6 +18,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, Handover
 from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.money.bookings import shared_deadline_ms
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.bridge.accounts import is_first_buyer, previous_order
@@ -142,6 +143,6 @@ def transferred_view(
     view = view._replace(dates=dates)
     if not view.due:
         return view
-    deadline_ms = min(filter(None, (part.registration.pay_by_ms for part in parts)), default=None)
+    deadline_ms = shared_deadline_ms(part.registration for part in parts)
     transfer = bank_transfer_view(spec, access.registration, access.order, statement, deadline_ms, fmt)
     return view._replace(transfer=transfer)

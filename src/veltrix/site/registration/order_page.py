@@ -17,12 +17,13 @@ from typing import Any, Final, NamedTuple
 
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.unpaid import needs_mail_code, was_asked_to_confirm
+from veltrix.formatting.bank_transfers import BankTransferView
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.cover_images import event_cover
 from veltrix.site.common.draw_view import EntryView
-from veltrix.site.common.payment_view import BankTransferView, PaymentView, RefundPreview
+from veltrix.site.common.payment_view import PaymentView, RefundPreview
 from veltrix.site.common.registration_view import AddOnView, PermissionView, RegistrationPageView, TicketView
 from veltrix.site.common.shared_renderings import field_indexes
 from veltrix.site.registration.seat_warnings import seat_warnings

@@ -25,9 +25,10 @@ from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.orders.registration import AddOn, Origin, Registration, Ticket
 from veltrix.domain.statement import holder_statement
 from veltrix.encoding.encryption import Consent, Person
+from veltrix.formatting.bank_transfers import BankTransferView
 from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.registrations.access import RegistrationAccess
-from veltrix.site.common.payment_view import BankTransferView, with_transfer_code
+from veltrix.site.common.payment_view import with_transfer_code
 from veltrix.site.common.registration_view import (
     RegistrationPageView,
     RegistrationViewBuilder,

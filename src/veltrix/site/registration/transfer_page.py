@@ -20,12 +20,12 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json, fingerprint_content
-from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus, QuestionScope
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.passes import valid_until_ms
 from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.slots.schedule import as_scheduled, party_schedule
 from veltrix.domain.statement import unpaid_minor
@@ -104,11 +104,11 @@ class TicketTransferPages:
             link=access.link,
             title=text["pass_on_title"].format(number=access.registration.place_of(number))
             if len(access.registration.tickets()) > 1 and access.seat is None
-            else text["pass_on_one"],
+            else text["give_present" if event.spec.sells_passes else "pass_on_one"],
             url=offer.url,
             message=message,
             mail=f"mailto:?subject={quote(subject_line)}&body={quote(message)}",
-            days=limits.OFFER_DAYS,
+            days=self._offers.valid_days(access),
             waits=waitlisted,
         )
 
@@ -252,6 +252,8 @@ class TicketTransferPages:
             "offer.html",
             event=page_view,
             facts=event_facts(as_scheduled(event.spec, schedule), fmt),
+            pass_until=event.spec.sells_passes
+            and fmt.day(valid_until_ms(event.spec, registration) - 1, event.spec.time_zone),
             giver=offer.giver or texts(language, "pages")["somebody"],
             going=[ticket_kind_label(event.spec, offered.kind, fmt) for offered in offered_items],
             due=fmt.money(due_minor, ticket.currency) if due_minor > 0 else "",

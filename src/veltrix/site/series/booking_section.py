@@ -28,15 +28,16 @@ from veltrix.domain.money.refunds import has_full_refund_offer
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import holder_statement
+from veltrix.formatting.bank_transfers import BankTransferView
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.payments.online.purchases import Purchases
 from veltrix.ports.system import Clock
 from veltrix.registrations.access import RegistrationAccess
-from veltrix.series.bookings.bank_transfer import bank_transfer_view
+from veltrix.series.bookings.bank_transfer import shared_transfer_view
 from veltrix.series.bookings.refund_terms import BookedSpec, occurrence_refund_terms
 from veltrix.site.common.pages import Pages
-from veltrix.site.common.payment_view import BankTransferView, paid_phrases, with_transfer_code
+from veltrix.site.common.payment_view import paid_phrases, with_transfer_code
 from veltrix.texts import texts
 from veltrix.web.requests import HttpRequest
 
@@ -293,6 +294,6 @@ def _ticket_start(occurrence: BookedOccurrence, fmt: Formatter) -> str:
 
 
 def _bank_transfer(booking: OrderOccurrences, fmt: Formatter) -> BankTransferView | None:
-    transfer = bank_transfer_view(booking.held, booking.due_minor, fmt)
+    transfer = shared_transfer_view(booking.held, booking.due_minor, fmt)
     currency = booking.held[0].registration.seats[0].currency
-    return transfer and with_transfer_code(BankTransferView(*transfer), booking.due_minor, currency)
+    return transfer and with_transfer_code(transfer, booking.due_minor, currency)

@@ -19,11 +19,12 @@ from veltrix.commands.mail_limit import Allowance, MailLimit
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import EventStatus
+from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.domain.passes import (
     consumes_visit,
+    is_gift_pass,
     may_withdraw,
     pass_state,
     pass_terms_of,
@@ -102,6 +103,8 @@ class PassSectionView:
     left: int
     """The number of remaining visits, out of `visits`."""
     visits: int
+    gift_ticket: int | None
+    """The ticket number of a pass that can be given as a present."""
     until: str
     """The last day on which the pass is valid."""
     valid: bool
@@ -189,10 +192,8 @@ class PassSections:
         spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
         (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
         # Visits start after the withdrawal period, unless the buyer asked to begin early.
-        begin_early = (
-            personal_data.person is not None
-            and personal_data.person.answers.get(BEGIN_EARLY_QUESTION) is True
-        )
+        holder = personal_data.person
+        begin_early = holder is not None and holder.answers.get(BEGIN_EARLY_QUESTION) is True
         begins_ms = self._passes.earliest_start_ms(access, begins_early=begin_early)
         until_ms = valid_until_ms(spec, visit_pass)
         remaining = visits_left(spec, visit_pass) if visit_pass.status is RegistrationStatus.CONFIRMED else 0
@@ -213,6 +214,7 @@ class PassSections:
         return PassSectionView(
             left=remaining,
             visits=total_visits(spec, visit_pass),
+            gift_ticket=_gift_ticket(spec, visit_pass) if bookable else None,
             until=fmt.day(until_ms - 1, zone),  # the end is exclusive
             valid=now_ms < until_ms,
             dates=[
@@ -403,3 +405,7 @@ class PassPages:
         deduplication_key = f"{access.registration.id} withdrawn"
         if await self._mail_limit.admit(Allowance.ADDRESSES, contact.email, deduplication_key):
             await self._mailer.send(event.organizer, contact.email, "", mail, dedup_key=deduplication_key)
+
+
+def _gift_ticket(spec: EventSpec, visit_pass: Registration) -> int | None:
+    return visit_pass.tickets()[0].number if is_gift_pass(spec, visit_pass) else None

@@ -103,7 +103,7 @@ def test_saving_an_unchanged_form_changes_nothing(seed):
         )
         assert saved.body == {"rule": rule, "dates": list(extra_dates), "without": list(without)}
         stored = read_recurrence(recurrence, ZONE, stored_exceptions=without)
-        assert [start for start, ticked in listed if ticked] == starts_of(stored)
+        assert [start for start, ticked in listed if ticked] == starts_of(stored, ahead_days=366)
 
 
 def test_a_change_keeps_what_the_form_does_not_show():

@@ -10,6 +10,7 @@ import re
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.platform import order_body
 from tests.support.series.priced_dates import PRICED
@@ -202,3 +203,17 @@ async def test_a_new_course_has_one_price_and_asks_for_its_days():
         assert re.search(r'id="single-dates"[^>]*without-script', page)
         page = await ada.send({"repeat": "week", "end": "count", "count": "3", "add": "2031-05-01T10:00"})
         assert not re.search(r'id="single-dates"[^>]*without-script', page)
+
+
+async def test_a_daily_endless_series_can_leave_out_a_date_eleven_months_ahead():
+    wall_clock.move_to("2031-03-01T12:00")
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(starts_at="2031-06-28T19:00", ends_at="2031-06-28T21:00")
+        series = await create_weekly_series(platform, event=event, rule="FREQ=DAILY")
+        member = await sign_in()
+        await member.open(f"/console/series/{series}/calendar")
+        ticked = {name: "1" for name in member.hidden_fields() if name.startswith("on.")}
+        assert ticked.pop("on.2032-02-03T19:00")
+        await member.send(ticked | {"repeat": "day", "every": "1", "end": "never", "step": "save"})
+        saved = (await platform.organizer.get(f"/v1/series/{series}")).json()
+        assert (saved["dates"], saved["without"]) == ([], ["2032-02-03T19:00"])

@@ -19,6 +19,7 @@ from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.date_changes import fetch_registration
 from tests.support.serving import served
 from tests.support.site.conference import ACCOUNT
+from tests.support.site.type_changes import change_to_childs_ticket
 from veltrix.domain import limits
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
@@ -390,3 +391,12 @@ async def test_camera_can_be_switched_lit_and_stopped_and_the_choice_is_remember
         await wait_on_page(tab, f"{label} === 'fake_device_1'")
         await tab.click("Stop the camera")
         assert tab.errors == []
+
+
+async def test_a_ticket_without_a_required_answer_is_admitted_with_a_warning(tab):
+    async with running_console() as (platform, _, _), served(platform) as url:
+        event, _, ticket = await change_to_childs_ticket(platform)
+        await open_check_in(tab, platform, url, event)
+        kind, message = await scan(tab, ticket["ticket"])
+        assert kind == "look"
+        assert "Not answered: Born" in message

@@ -196,6 +196,13 @@ function offTime(ticket) {
   return coming.length ? texts.early : texts.late;
 }
 
+// A warning if the tickets' types require answers that nobody gave.
+function unanswered(tickets) {
+  const keys = new Set(tickets.flatMap((ticket) => ticket.unanswered ?? []));
+  const questions = [...keys].map((key) => door.questions?.[key]).filter(Boolean).join(", ");
+  return questions && fill(texts.unanswered, { questions });
+}
+
 // What a ticket's registration owes, and for how many tickets that is.
 function owed(ticket, minor = ticket.due_minor) {
   const count = list.together(ticket);
@@ -208,7 +215,8 @@ function welcome(tickets, undo = () => decideAll(tickets, true), payment = "") {
   const lines = [[...new Set(names)].join(", "), described(...tickets)];
   if (payment) lines.push(payment);
   if (due) lines.push(owed(tickets[0], due));
-  const [warning, ...more] = [due && texts.pay, tickets.map(offTime).find(Boolean)].filter(Boolean);
+  const warnings = [due && texts.pay, tickets.map(offTime).find(Boolean), unanswered(tickets)];
+  const [warning, ...more] = warnings.filter(Boolean);
   const owing = due ? tickets[0] : null;
   show(warning ? "look" : "yes", warning ?? texts.welcome, [...lines, ...more], undo, owing);
 }

@@ -1,0 +1,73 @@
+"""Tests giving a pass with one visit as a present."""
+
+import re
+
+import pytest
+
+from tests.support.clock import wall_clock
+from tests.support.console.browsing import running_console
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.series.date_changes import fetch_registration
+from tests.support.series.passes import OFFER, book, buy_pass, create_pass_sale, post_as_holder
+from tests.support.series.priced_series import accepted, priced_series, ticket_type
+from tests.support.site.order_page import main_text
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+
+
+async def submit(platform, path, **fields):
+    return await platform.public.post(path, data={"key": new_idempotency_key(), **fields})
+
+
+@pytest.mark.parametrize("people", [1, 4])
+async def test_the_recipient_accepts_a_present_after_months_and_books_a_date(people):
+    wall_clock.move_to("2030-12-01T12:00")
+    async with running_console() as (platform, _, sign_in):
+        series, events = await priced_series(platform, categories=[ticket_type("std", 4000, admits=people)])
+        member = await sign_in()
+        await member.open(f"/console/series/{series}/options/passes")
+        offer = {"action": "card", "visits": "1", "months": "12", "price": "30"}
+        assert "€30 for 1 visit" in await member.send(offer, f"/console/series/{series}")
+        sale = accepted(await platform.organizer.get(f"/v1/series/{series}/cards"))["event"]
+        link = await buy_pass(platform, sale)
+        page = (await platform.public.get(f"/r/{link}")).text
+        assert "Party: gift voucher" in page
+        assert "Give as a present" in page
+        shared = await submit(
+            platform, f"/r/{link}/offer", seat=re.search(r'name="seat" value="(\d+)"', page)[1]
+        )
+        path = re.search(r"/o/[\w-]+", shared.text)[0]
+
+        wall_clock.move_to("2031-03-01T12:00")
+        assert re.search(
+            r"Gift voucher.*Valid until \D*1 December", main_text((await platform.public.get(path)).text)
+        )
+        received = await submit(platform, path, **order_body("Bo")["contact"])
+        new_link = re.search(r"/r/([\w-]+)", received.headers["location"])[1]
+        assert "€30" not in main_text((await platform.public.get(f"/r/{new_link}")).text)
+        assert not (await book(platform, link, events[0])).is_success
+        visit = await fetch_registration(
+            platform, accepted(await book(platform, new_link, events[0]))["link"]
+        )
+        assert (visit["status"], visit["contact"]["name"], len(visit["seats"])) == ("confirmed", "Bo", people)
+        assert not (await book(platform, new_link, events[1])).is_success
+        assert "Give as a present" not in (await platform.public.get(f"/r/{new_link}")).text
+
+        accepted(await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER))
+        assert "Party: multi-visit pass" in (await platform.organizer.get(f"/v1/events/{sale}")).text
+
+
+async def test_a_pass_with_several_visits_stays_personal_beside_a_gift_voucher():
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform)
+        link = await buy_pass(platform, sale)
+        accepted(await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER | {"visits": 1}))
+        refused = await post_as_holder(platform, link, "transfer", contact=order_body("Bo")["contact"])
+        assert refused.json()["type"].endswith("organizer_must_change")
+
+
+async def test_rules_13_offer_no_pass_with_one_visit():
+    async with running_platform(rules_version=13) as platform:
+        series, _ = await create_pass_sale(platform)
+        refused = await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER | {"visits": 1})
+        assert refused.json()["type"].endswith("upgrade_in_progress")
