@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 
@@ -42,6 +43,15 @@ EXAM: dict[str, Any] = EVENING | {
     "refund_steps": [{"hours": 0, "percent": 75}],
 }
 """An oral exam for €120. The ticket has no valid `days`, so it admits only during its booked slots."""
+
+
+def escape_room(time: str = "19:00", offsets: Sequence[int] = (0, 60, 120)) -> dict[str, Any]:
+    """Build an event whose half-hour games, such as "lab/2", each take one order of up to six people."""
+    settings = {"count": len(offsets), "offsets": list(offsets), "capacity": 6, "exclusive": True}
+    return EVENING | {
+        "categories": [{"key": "std"}, {"key": "team", "admits": 6}],
+        "programme": [programme_item("lab", time, categories=["std", "team"], **settings)],
+    }
 
 
 def slot_order_body(name: str, entry: str, *tours: str, tickets: int = 1) -> dict[str, Any]:

@@ -455,6 +455,9 @@ REMINDERS_DEFAULT_H: Final = (24,)
 # -- a registration ------------------------------------------------------------------------------
 SEATS_PER_PERSON_MAX: Final = 1_000_000
 SEATS_PER_REGISTRATION_MAX: Final = 50
+SEATS_PER_REGISTRATION: Final = 10  # the default
+GROUP_TICKETS_PER_ORDER: Final = 3  # what the console allows when it raises the limit for a group ticket
+LISTED_SLOT_TIMES_MAX: Final = 6  # the console shows more evenly spaced start times as a period
 ADDONS_PER_TICKET_MAX: Final = 10
 OFFER_DAYS: Final = 14
 RECENT_REGISTRATION_S: Final = 3_600

@@ -25,7 +25,7 @@ from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, Buyer, MoneySource, Pot
 from veltrix.domain.accounts.journal import Entry, EntryKind
 from veltrix.domain.events.event import Day, EventSpec, EventStatus, SeriesAnnouncement
-from veltrix.domain.events.programme import row_key_of
+from veltrix.domain.events.programme import is_among
 from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
     ADDRESS_CORRECTED,
@@ -445,7 +445,7 @@ def day_of(fact: Fact, spec: EventSpec) -> Day | None:
 
 
 def only_moved_rows(fact: Fact) -> set[str]:
-    """Return the keys of the moved rows of time slots; empty if the change is silent or goes to everybody."""
+    """Return the keys of the moved rows or slots; empty if the change is silent or goes to everybody."""
     changed = set((fact.reason or "").split(","))
     if fact.kind is not FactKind.EVENT_CHANGED or changed & ANNOUNCED_CHANGES or SILENT_CHANGE in changed:
         return set()
@@ -463,7 +463,7 @@ def is_in_fan_out(fact: Fact, registration: Registration) -> bool:
     spec = None if fact.event_after is None else fact.event_after.spec
     day = None if spec is None else day_of(fact, spec)
     if rows := only_moved_rows(fact):
-        return any(row_key_of(ticket.slot) in rows for ticket in registration.active_tickets() if ticket.slot)
+        return any(is_among(ticket.slot, rows) for ticket in registration.active_tickets() if ticket.slot)
     if spec is not None and day is None and fact.kind is FactKind.EVENT_REMINDED:
         return bool(party_schedule(spec, registration))
     if spec is None or day is None:

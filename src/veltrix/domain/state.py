@@ -53,7 +53,7 @@ from veltrix.domain.outcomes import Decision, Refusal
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.seats.occupancy import Occupancy
-from veltrix.domain.slots.timetable import pool_capacities
+from veltrix.domain.slots.timetable import exclusive_slot_keys, pool_capacities
 from veltrix.domain.waitlist import PoolDemand, WaitlistQueue
 
 
@@ -80,10 +80,11 @@ class Pool:
 class _FreeSeats(dict[str, int]):
     """Free seats by pool. Each time slot is a pool too, but is read lazily, as there may be thousands."""
 
-    pools: dict[str, Pool]
+    event: EventState
 
     def __missing__(self, slot: str) -> int:
-        return self.pools[slot].free
+        pool = self.event.pools[slot]
+        return 0 if pool.taken and slot in self.event.exclusive_slots else pool.free
 
 
 @dataclass(slots=True)
@@ -157,9 +158,12 @@ class EventState:
     _locked: frozenset[str] | None = None
     lapses: Lapses = field(init=False, compare=False, repr=False)
     """Tracks when tickets become unusable because their days or time slot are over or cancelled."""
+    exclusive_slots: set[str] = field(init=False, compare=False, repr=False)
+    """The keys of the slots that take only one order."""
 
     def __post_init__(self) -> None:
         self.lapses = Lapses(self.event.spec)
+        self.exclusive_slots = exclusive_slot_keys(self.event.spec)
 
     def first_lapsed(self, now_ms: int) -> Registration | None:
         """Return the next registration with a waitlisted ticket whose days or slot are over or cancelled."""
@@ -192,7 +196,7 @@ class EventState:
     def free_seats(self) -> dict[str, int]:
         """Return the free seats by pool, as a copy that the caller may decrement."""
         free = _FreeSeats({pool.key: self.pools[pool.key].free for pool in self.event.spec.pools})
-        free.pools = self.pools
+        free.event = self
         return free
 
     @property
@@ -283,6 +287,7 @@ class EventState:
             self.entries = Entries()
         self.event = event
         self.lapses = Lapses(event.spec)
+        self.exclusive_slots = exclusive_slot_keys(event.spec)
         self._locked = None
         self.is_waitlist_checked = False
         self._needs.clear()

@@ -47,6 +47,15 @@ def can_seat(event: EventState, need: PoolDemand) -> bool:
     return _fits(event, need) and not must_queue(event, need)
 
 
+def can_extend(event: EventState, registration: Registration, need: PoolDemand) -> bool:
+    """Whether a seated party gets these further seats. The rest of its exclusive slots is its own."""
+    own_slots = event.exclusive_slots.intersection(ticket.slot for ticket in registration.active_tickets())
+    fits_own_slots = all(count <= event.pools[pool].free for pool, count in need if pool in own_slots)
+    return fits_own_slots and can_seat(
+        event, tuple((pool, count) for pool, count in need if pool not in own_slots)
+    )
+
+
 def wins_seats(event: EventState, need: PoolDemand, arrival: int) -> bool:
     """Return whether an entry of the ticket lottery (draw) gets its seats, whatever the waitlist mode.
 
@@ -65,6 +74,8 @@ def _fits(event: EventState, need: PoolDemand) -> bool:
     for key, count in need:
         pool = pools[key]
         if pool.capacity - pool.taken < count:  # also if the capacity was lowered below the taken seats
+            return False
+        if key in event.exclusive_slots and pool.taken:
             return False
     return True
 
@@ -267,6 +278,7 @@ def promotions(
             continue
         skipped = _describe_skipped(_parties_ahead(heads, need, arrival, free), free)
         take_seats(free, need)
+        free.update((pool, 0) for pool, _ in need if pool in event.exclusive_slots)
         next_head = next(queues[need], None)
         if next_head is None:
             del heads[need]
@@ -279,10 +291,7 @@ def promotions(
                 promoted.seats = tuple(_with_available_addons(event, promoted, heads, free))
             give_seats(event, promoted, now_ms)
         else:
-            kind, promoted = (
-                FactKind.ADDON_PROMOTED,
-                _with_promoted_addon(event, waiting, addon, now_ms),
-            )
+            kind, promoted = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
             updated_by_id[registration_id] = promoted
         facts.append(Fact(kind, event.event.id, event.event.organizer, promoted, seat=addon, skipped=skipped))
         if addon is None and promoted.waits():

@@ -63,7 +63,7 @@ class EventView:
     """The taken places of the time slots that have any. Slots are not among the `pools`."""
 
     def free_in(self, slot: Slot) -> int:
-        return max(0, slot.capacity - self.slots_taken.get(slot.key, 0))
+        return slot.free(self.slots_taken.get(slot.key, 0))
 
     @property
     def counters(self) -> Counters:

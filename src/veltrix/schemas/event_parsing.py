@@ -345,6 +345,8 @@ def _parse_slot_row(pointer: str, row: SlotRowIn, faults: list[FieldFault]) -> S
         closed,
         row.day,
         tuple(number for number in row.numbering if number <= row.count),
+        tuple(row.offsets),
+        row.exclusive,
     )
 
 

@@ -207,7 +207,7 @@ CheckInListsIn = Annotated[list[CheckInListIn], Meta(max_length=limits.CHECK_IN_
 
 
 class SlotRowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """Makes a programme item bookable, as `count` consecutive time slots."""
+    """Makes a programme item bookable, as `count` time slots."""
 
     key: Annotated[str, Meta(min_length=1, max_length=limits.SLOT_ROW_KEY_MAX_CHARS)]
     minutes: Annotated[int, Meta(ge=1, le=limits.SLOT_ROW_MINUTES_MAX)]
@@ -220,6 +220,11 @@ class SlotRowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     closed: Annotated[list[Count], Meta(max_length=limits.SLOT_ROW_MINUTES_MAX)] = []
     day: Key | None = None
     numbering: Annotated[list[Count], Meta(max_length=limits.SLOT_ROW_MINUTES_MAX)] = []
+    offsets: Annotated[
+        list[Annotated[int, Meta(ge=0, le=limits.SLOT_ROW_MINUTES_MAX - 1)]],
+        Meta(max_length=limits.SLOT_ROW_MINUTES_MAX),
+    ] = []
+    exclusive: bool = False
 
 
 class ProgrammeItemIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -271,7 +276,9 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     description: TextOrString | None = None
     venue: TextOrString | None = None
     windows: Annotated[list[WindowIn], Meta(max_length=limits.WINDOWS_MAX)] = []
-    seats_per_registration: Annotated[int, _range_of("seats_per_registration")] = 10
+    seats_per_registration: Annotated[int, _range_of("seats_per_registration")] = (
+        limits.SEATS_PER_REGISTRATION
+    )
     seats_per_person: Annotated[int, _range_of("seats_per_person")] | None = None
     one_per_email: bool = False
     waitlist: WaitlistIn | None = None
@@ -435,7 +442,7 @@ class CheckInListOut(msgspec.Struct):
 
 
 class SlotRowOut(msgspec.Struct, omit_defaults=True):
-    """The consecutive time slots of a programme item."""
+    """The time slots of a programme item."""
 
     key: str
     minutes: int
@@ -448,6 +455,8 @@ class SlotRowOut(msgspec.Struct, omit_defaults=True):
     closed: list[int]
     day: str | None
     numbering: list[int] = []
+    offsets: list[int] = []
+    exclusive: bool = False
 
 
 class ProgrammeItemOut(msgspec.Struct):

@@ -1,7 +1,6 @@
 """The API bodies of time slots (bookable times within an event, such as appointments).
 
-An item of the event's programme can have a row of consecutive slots, such as six consultations of ten
-minutes.
+An item of the event's programme can have a row of slots, such as six consultations of ten minutes.
 """
 
 from __future__ import annotations

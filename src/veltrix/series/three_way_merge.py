@@ -16,7 +16,9 @@ def merged(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
         return own
     if own == before:
         return after
-    if all(isinstance(version, dict) and "default" not in version for version in versions):
+    if all(
+        isinstance(version, dict) and "default" not in version for version in versions
+    ) and not _have_conflicting_starts(versions):
         return {
             name: merged(before.get(name), after.get(name), own.get(name), keeps_own=keeps_own)
             for name in after | own
@@ -25,6 +27,13 @@ def merged(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
     if all(isinstance(version, list) for version in versions) and not any(map(_is_sequence, versions)):
         return list(merged(*map(_by_identity, versions), keeps_own=keeps_own).values())
     return own if keeps_own else after
+
+
+def _have_conflicting_starts(items: tuple[Any, ...]) -> bool:
+    """Whether both sides changed a programme item's list of start times, of which a mix makes no sense."""
+    rows = [item.get("slots") or {} for item in items]
+    starts = {(row.get("count"), *row.get("offsets", ())) for row in rows if isinstance(row, dict)}
+    return len(starts) == len(items) and any(row.get("offsets") for row in rows)
 
 
 def _is_sequence(entries: list[Any]) -> bool:

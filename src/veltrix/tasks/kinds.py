@@ -127,6 +127,8 @@ class TaskKind(StrEnum):
     # Too few tickets are on sale to fill the time slots, or the seating plan.
     UNSELLABLE_SLOTS = "unsellable_slots", TaskSpec("/tickets")
     UNSELLABLE_SEATS = "unsellable_seats", TaskSpec("/seating")
+    # A group ticket admits more people than any of its time slots takes.
+    OVERSIZED_TICKETS = "oversized_tickets", TaskSpec("/slots")
     # Unpaid orders look suspicious, and may need to be released.
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
     # Orders were refused because one address or network has too many unpaid tickets.

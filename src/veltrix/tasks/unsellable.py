@@ -1,5 +1,4 @@
-"""Counts the reserved seats and time slot places that can never be sold, because the limits of the ticket
-types (`spec.categories`) are too low.
+"""Counts the reserved seats, time slot places and ticket types that can never be sold.
 
 The task list warns the organizer about them. A pool is a capacity that ticket types share.
 """
@@ -41,6 +40,17 @@ def unsellable_slot_places(spec: EventSpec) -> int:
     if all(ticket.valid_days == () and ticket.key not in timed_keys for ticket in admission_types):
         limit = min(limit, _ticket_limit(spec, admission_types))
     return max(0, places - limit)
+
+
+def oversized_ticket_types(spec: EventSpec) -> int:
+    """Count the group tickets that admit more people than any of their slots takes."""
+    return sum(
+        0
+        < max((slot.capacity for slot in event_slots(spec, ticket_type.key)), default=0)
+        < ticket_type.admits
+        for ticket_type in spec.categories
+        if ticket_type.admits > 1 and ticket_type.after is None and not ticket_type.withdrawn
+    )
 
 
 def _ticket_limit(spec: EventSpec, ticket_types: Sequence[TicketType]) -> int:

@@ -426,6 +426,15 @@ INVALID_CASES += [
     (with_slots(categories=("x",)), "programme.0.slots.categories", "'x'"),
     (with_slots(categories=()), "programme.0.slots.categories", "slot_categories"),
     (with_slots(numbering=(1, 1)), "programme.0.slots.numbering", "slot_numbering"),
+    (
+        with_slots(exclusive=True, categories=("dinner",)) | {"categories": (STD, DINNER)},
+        "programme.0.slots.exclusive",
+        "slot_exclusive",
+    ),
+    *(
+        (with_slots(count=3, offsets=offsets), "programme.0.slots.offsets", "slot_offsets")
+        for offsets in ((5, 60, 90), (0, 90, 60), (0, 60, 60), (0, 60, 1440), (0, 30, 60, 90))
+    ),
     (with_slots(day="x"), "programme.0.slots.day", "not_a_day"),
     (with_slots() | {"draw": DRAW}, "draw", "draw_with_slots"),
     ({"programme": LONG_ROWS}, "programme", "many_slots"),

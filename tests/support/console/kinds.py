@@ -10,11 +10,10 @@ HOSTS = "\n".join(f"Subject {number}, Room {number}" for number in range(1, 41))
 BLOOD_DRIVE = {
     "kind": "appointments",
     "begins": "2031-01-20",
-    "time": "14:00",
-    "until": "19:00",
-    "seats": "4",  # per appointment
+    "times": "14:00-19:00",
+    "capacity": "4",  # per appointment
 }
-PARENTS_EVENING = BLOOD_DRIVE | {"time": "16:00", "minutes": "10", "seats": "1", "titles": HOSTS}
+PARENTS_EVENING = BLOOD_DRIVE | {"times": "16:00-19:00", "minutes": "10", "capacity": "1", "titles": HOSTS}
 THEATRE = {
     "kind": "performances",
     "begins": "2031-03-08T19:30",
@@ -28,6 +27,14 @@ THEATRE = {
 }
 # Two tours every Saturday (weekday 6).
 TOURS = {"kind": "tours", "begins": "2027-04-05", "weekday.6": "1", "times": "14:00, 11:00", "price": "18"}
+ESCAPE_ROOMS = TOURS | {
+    "titles": "Lab\nVault",
+    "times": "14:00-21:00",
+    "minutes": "60",
+    "pause": "60",
+    "capacity": "6",
+    "exclusive": "1",
+}
 CAMP = {
     "kind": "course",
     "begins": "2031-08-04T09:00",

@@ -26,7 +26,7 @@ from tests.support.restores import simulate_restore_and_pause
 from tests.support.seats import THEATRE
 from tests.support.site.camp import CAMP, child, family, upload
 from tests.support.site.type_changes import change_to_childs_ticket, give_date_of_birth
-from tests.support.slots import DAY_TICKETS, EXAM
+from tests.support.slots import DAY_TICKETS, EVENING, EXAM, programme_item
 from tests.support.tasks.organization import advance_to_task_review, tasks_of_kind
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
@@ -447,6 +447,15 @@ async def unsellable_slots(shop):
     event = await shop.platform.open_event(**EXAM | {"pools": [{"key": "main", "capacity": 2}]})
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", {"pools": EXAM["pools"]})
+
+
+async def oversized_tickets(shop):
+    small, large = ([programme_item("lab", "19:00", "team", capacity=people)] for people in (1, 6))
+    event = await shop.platform.open_event(
+        **EVENING | {"categories": [{"key": "team", "admits": 6}]}, programme=small
+    )
+    yield
+    await _send(shop, "PATCH", f"/v1/events/{event}", {"programme": large})
 
 
 async def unsellable_seats(shop):

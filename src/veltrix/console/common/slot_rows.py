@@ -1,4 +1,4 @@
-"""Reads an event's time slots from the API. A slot row is the consecutive slots of one programme item."""
+"""Reads an event's time slots from the API. A slot row is the slots of one programme item."""
 
 from __future__ import annotations
 
@@ -16,6 +16,15 @@ class SlotRowView(NamedTuple):
     item: ProgrammeItemOut
     settings: SlotRowOut
     slots: list[SlotOut]
+
+    @property
+    def capacity(self) -> int:
+        """The row's places. As in `taken`, an exclusive slot counts as one booking."""
+        return sum(bool(slot.capacity) if self.settings.exclusive else slot.capacity for slot in self.slots)
+
+    @property
+    def taken(self) -> int:
+        return sum(bool(slot.taken) if self.settings.exclusive else slot.taken for slot in self.slots)
 
 
 async def read_slot_rows(visitor: Visitor, event: EventOut) -> dict[str, SlotRowView]:

@@ -8,10 +8,10 @@ function of the chosen kind then edits that body, or raises `Problem` for an inv
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
-from datetime import date, datetime, time, timedelta
+from datetime import date, datetime, timedelta
 from itertools import islice
+from math import prod
 from typing import Any, Final, NamedTuple
 
 from dateutil.rrule import rrulestr
@@ -21,12 +21,13 @@ from veltrix.console.common.text_edits import edited_text
 from veltrix.console.setup.event_presets import standard_text
 from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.hall_edits import hall_errors_at, parse_bounded_count, with_rows
-from veltrix.console.tickets.slot_forms import parse_row_titles
+from veltrix.console.tickets.slot_forms import largest_party, parse_row_titles, row_settings
+from veltrix.console.tickets.slot_times import convert_legacy_times, times_on
 from veltrix.domain import limits
-from veltrix.domain.events.local_times import existing_times
+from veltrix.domain.events.local_times import existing_times, local_time
 from veltrix.domain.seats.hall import parse_hall
-from veltrix.formatting.date_parsing import parse_clock, parse_date
-from veltrix.formatting.time_parsing import parse_local_time, resolve_period
+from veltrix.formatting.date_parsing import parse_date
+from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, WEEKDAY_CODES
 from veltrix.texts import texts
 from veltrix.web.problems import FieldFault, invalid_body
@@ -68,10 +69,6 @@ class KindForm(Row):
         return parse_bounded_count(name, self.text(name), maximum)
 
     @property
-    def length(self) -> timedelta:
-        return timedelta(minutes=self.count("minutes", limits.SLOT_ROW_MINUTES_MAX))
-
-    @property
     def first_day(self) -> date:
         day = parse_date(self.text("begins"), self.language)
         if day is None or day.year > limits.SERIES_YEAR_MAX:
@@ -93,71 +90,85 @@ class KindForm(Row):
         nouns = texts(self.language, "console")["new_event"]["counts"]
         return pattern.format_map({name: nouns[name].format(count=count) for name, count in counts.items()})
 
+    def product(self, result: str, **factors: int) -> str:
+        """Return a summary that multiplies the factors. It omits a single host, room or place."""
+        shown = (f"{{{name}}}" for name, count in factors.items() if count > 1 or name in ("days", "times"))
+        return self.summary(
+            f"{' × '.join(shown)} = {{{result}}}", **factors, **{result: prod(factors.values())}
+        )
+
+
+def convert_legacy_rooms(fields: Fields) -> Fields:
+    """Convert the appointments or tours in a form that release 1.0.0 saved."""
+    return {"capacity": fields.get("seats", "")} | convert_legacy_times(fields)
+
 
 def date_fields(fields: Fields) -> list[str]:
     """The names of the fields with the dates of performances."""
     return ["begins", *(name for name in fields if name.startswith("begins."))]
 
 
-def _set_up_appointments(form: KindForm, event: _Body) -> Blueprint:
-    """Set up appointments, optionally with several hosts.
+def _add_rooms(form: KindForm, event: _Body, day: date) -> dict[str, int]:
+    """Give the event a row of entry times for each room or host, or one row if the form names none.
 
-    Without hosts, a ticket is for one time slot. With hosts, such as the teachers at a parents' evening, each
-    host has a row of slots, and one ticket can book a slot with each of them.
+    Return the factors of the number of bookable places, by their nouns in the summary.
     """
-    opens, closes = (_parse_time_field(name, form.text(name)) for name in ("time", "until"))
-    period = resolve_period(form.first_day, opens, closes, form.text("time_zone"))
-    minutes, slot_capacity = form.count("minutes", period.minutes), form.count("seats", limits.CAPACITY_MAX)
-    slot_count = period.minutes // minutes
-    ticket_type = event["categories"][0]
+    zone = form.text("time_zone")
+    times = times_on(day, zone, form)
+    settings = row_settings(form, times) | {"categories": [event["categories"][0]["key"]]}
+    rooms = parse_row_titles(form.text("titles"), set())
     language = event["title"]["default"]
-    slot_settings: _Body = {"minutes": minutes, "count": slot_count, "capacity": slot_capacity}
-    hosts = parse_row_titles(form.text("titles"), set())
-    appointment_count = (len(hosts) or 1) * slot_count * slot_capacity
-    event |= {"starts_at": period.starts_at, "ends_at": period.ends_at, "seats_per_registration": 1}
-    event["pools"][0]["capacity"] = appointment_count
-    if hosts:
-        # The ticket admits to nothing by itself. Each appointment with a host is an add-on to it.
-        ticket_type["days"] = []
-        title = standard_text(event["languages"], "event_tickets", "appointment")
-        event["pools"].append({"key": "slots", "capacity": appointment_count})
-        event["categories"].append(
-            {
-                "key": "slots",
-                "title": title,
-                "pools": ["slots"],
-                "addon_to": [],
-                "price": ticket_type["price"],
-            }
-        )
-        slot_settings |= {"categories": ["slots"], "once": True}
-        event["programme"] = [
-            _programme_item(
-                opens,
-                edited_text(None, name, language),
-                key=key,
-                place=edited_text(None, place, language),
-                **slot_settings,
-            )
-            for key, name, place in hosts
-        ]
-    else:
-        event["programme"] = [_entry_item(event, opens, **slot_settings)]
-    factors = ("{hosts}" if hosts else "", "{times}", "{places}" if slot_capacity > 1 else "")
-    pattern = " × ".join(filter(None, factors)) + " = {appointments}"
-    return Blueprint(
-        event,
-        summary=form.summary(
-            pattern, hosts=len(hosts), times=slot_count, places=slot_capacity, appointments=appointment_count
-        ),
+    event["programme"] = [
+        {
+            **times.item_fields,
+            "title": edited_text(None, name, language) or event["title"],
+            "slots": settings | {"key": key, "place": edited_text(None, place, language)},
+        }
+        for key, name, place in rooms or [("entry", "", "")]
+    ]
+    event |= {"starts_at": local_time(times.starts_ms[0], zone), "ends_at": local_time(times.ends_ms, zone)}
+    event["seats_per_registration"] = max(limits.SEATS_PER_REGISTRATION, largest_party(event))
+    event["pools"][0]["capacity"] = len(event["programme"]) * settings["count"] * settings["capacity"]
+    return {
+        "hosts": len(event["programme"]),
+        "times": settings["count"],
+        "places": 1 if form.text("exclusive") else settings["capacity"],
+    }
+
+
+def _set_up_appointments(form: KindForm, event: _Body) -> Blueprint:
+    """Set up appointments on one day.
+
+    A ticket is for one time slot. But with hosts whose slots are not exclusive, such as the teachers at a
+    parents' evening, one ticket can book a slot with each host.
+    """
+    factors = _add_rooms(form, event, form.first_day)
+    if not form.text("exclusive"):
+        event["seats_per_registration"] = 1
+        if form.text("titles"):
+            _sell_slots_as_addons(event)
+    return Blueprint(event, summary=form.product("appointments", **factors))
+
+
+def _sell_slots_as_addons(event: _Body) -> None:
+    """Make each appointment an add-on to a ticket that admits to nothing by itself."""
+    ticket_type = event["categories"][0]
+    ticket_type["days"] = []
+    title = standard_text(event["languages"], "event_tickets", "appointment")
+    event["pools"].append(event["pools"][0] | {"key": "slots"})
+    event["categories"].append(
+        {"key": "slots", "title": title, "pools": ["slots"], "addon_to": [], "price": ticket_type["price"]}
     )
+    for item in event["programme"]:
+        item["slots"] |= {"categories": ["slots"], "once": True}
 
 
 def _set_up_performances(form: KindForm, event: _Body) -> Blueprint:
     """Set up performances with an optional reduced price and seating plan. Several dates make a series."""
     filled_date_fields = filter(form.text, date_fields(form.fields))
     first, *later = sorted(set(map(form.local_time, ("begins", *filled_date_fields))))
-    event |= form.period(first, first + form.length)
+    length = timedelta(minutes=form.count("minutes", limits.SLOT_ROW_MINUTES_MAX))
+    event |= form.period(first, first + length)
     if form.text("reduced"):
         regular = event["categories"][0]
         price = regular["price"] | {"amount_minor": form.amount("reduced", regular["price"]["currency"])}
@@ -221,23 +232,26 @@ def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
     weekdays = [code for number, code in enumerate(WEEKDAY_CODES, 1) if form.text(f"weekday.{number}")]
     if not weekdays:
         raise invalid_body(FieldFault("/weekdays", "missing"))
-    times = sorted(
-        {_parse_time_field("times", text) for text in re.split("[,;]", form.text("times").strip(",;"))}
-    )
     rule = f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}"
-    slot_capacity = form.count("seats", limits.CAPACITY_MAX)
-    first = rrulestr(rule, dtstart=datetime.combine(form.first_day, times[0]))[0]
-    event |= form.period(first, datetime.combine(first, times[-1]) + form.length)
-    event["pools"][0]["capacity"] = len(times) * slot_capacity
-    if len(times) > 1:
-        minutes = form.integer("minutes")
-        event["programme"] = [
-            _entry_item(event, start, minutes=minutes, capacity=slot_capacity) for start in times
-        ]
-    summary = form.summary(
-        "{days} × {times} = {weekly}", days=len(weekdays), times=len(times), weekly=len(weekdays) * len(times)
-    )
+    factors = _add_rooms(form, event, rrulestr(rule, dtstart=form.first_day)[0].date())
+    if factors["times"] == 1 and not (form.text("titles") or form.text("exclusive")):
+        del event["programme"]  # buyers have no time to choose
+    summary = form.product("weekly", days=len(weekdays), rooms=factors["hosts"], times=factors["times"])
     return Blueprint(event, summary=summary, series={"rule": rule, "changeable_until": _REBOOKING_DEADLINE_H})
+
+
+def with_row_per_time(event: _Body) -> _Body:
+    """Return tours as rules before version 14 can store them, which know only consecutive slots."""
+    programme = []
+    for item in event.get("programme", ()):
+        row = item["slots"]
+        if "offsets" not in row:
+            programme.append(item)
+        for offset in row.get("offsets", ()):
+            start = datetime.fromisoformat(event["starts_at"]) + timedelta(minutes=offset)
+            single = row | {"key": f"{row['key']}-{start:%H%M}", "count": 1, "offsets": []}
+            programme.append(item | {"time": f"{start:%H:%M}", "slots": single})
+    return event | {"programme": programme}
 
 
 def _set_up_course(form: KindForm, event: _Body) -> Blueprint:
@@ -279,25 +293,6 @@ def _children_course_settings(form: KindForm, languages: list[str]) -> _Body:
     return settings
 
 
-def _parse_time_field(field: str, text: str) -> time:
-    clock = parse_clock(text.strip())
-    if clock is None:
-        raise invalid_body(FieldFault(f"/{field}", "no_clock", {"given": text}))
-    return clock
-
-
-def _programme_item(start: time, title: object, **slot_settings: object) -> _Body:
-    return {"time": f"{start:%H:%M}", "title": title, "slots": slot_settings}
-
-
-def _entry_item(event: _Body, start: time, **slot_settings: object) -> _Body:
-    """Return a programme item whose time slots are entry times for all of the event's ticket types."""
-    type_keys = [ticket_type["key"] for ticket_type in event["categories"]]
-    return _programme_item(
-        start, event["title"], key=f"at-{start:%H%M}", categories=type_keys, **slot_settings
-    )
-
-
 class EventKind(NamedTuple):
     """A kind of event: its icon, initial form values and the function that completes its blueprint."""
 
@@ -309,10 +304,10 @@ class EventKind(NamedTuple):
 ONE_EVENT: Final = "event"
 EVENT_KINDS: Final[Mapping[str, EventKind]] = {
     ONE_EVENT: EventKind("calendar", {}, lambda _, event: Blueprint(event)),
-    "appointments": EventKind("clock", {"minutes": "15", "seats": "1"}, _set_up_appointments),
+    "appointments": EventKind("clock", {"minutes": "15", "capacity": "1"}, _set_up_appointments),
     "performances": EventKind(
         "ticket", {"hall": NEW_HALL, "minutes": "150", "begins.1": ""}, _set_up_performances
     ),
-    "tours": EventKind("pin", {"minutes": "90", "seats": "15"}, _set_up_tours),
+    "tours": EventKind("pin", {"minutes": "90", "capacity": "15"}, _set_up_tours),
     "course": EventKind("people", {"meets": "weekdays"}, _set_up_course),
 }

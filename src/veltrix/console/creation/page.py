@@ -27,7 +27,15 @@ from veltrix.console.common.forms import CURRENCIES, unique_key
 from veltrix.console.common.member_events import member_query, read_events
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.seats import SavedHall, saved_halls
-from veltrix.console.creation.event_kinds import EVENT_KINDS, ONE_EVENT, Blueprint, KindForm, date_fields
+from veltrix.console.creation.event_kinds import (
+    EVENT_KINDS,
+    ONE_EVENT,
+    Blueprint,
+    KindForm,
+    convert_legacy_rooms,
+    date_fields,
+    with_row_per_time,
+)
 from veltrix.console.setup.event_presets import FREE_PRESET, PRESETS, SINGLE_EVENT_PRESETS
 from veltrix.console.setup.new_event import (
     ACCOUNT_FIELDS,
@@ -70,6 +78,7 @@ _FIELD_BY_POINTER: Final = {
     "pools": "seats",
     "categories": "price",
     "hall": "rows",
+    "programme": "titles",
     "payment": "pay",
     **{f"payment/transfer/{name}": name for name in ACCOUNT_FIELDS},
 }
@@ -114,7 +123,7 @@ class NewEventPages:
     @console_form("/events/new", "createEvent", Scope.WRITE)
     async def create(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create the event. The `look` (preview) and `add_date` buttons only redisplay the form."""
-        fields = _expand_payment_methods(convert_legacy_form(fields))
+        fields = _expand_payment_methods(convert_legacy_rooms(convert_legacy_form(fields)))
         if "look" in fields:
             return await self._form(visitor, fields)
         if "add_date" in fields:
@@ -161,7 +170,7 @@ class NewEventPages:
         faults: Mapping[str, str] | None = None,
     ) -> HttpResponse:
         """Render the form with these values, and a preview of as much as they already describe."""
-        fields = _expand_payment_methods(convert_legacy_form(fields))
+        fields = _expand_payment_methods(convert_legacy_rooms(convert_legacy_form(fields)))
         fields["pay"] = " ".join(filter(fields.get, PAYMENT_METHOD_FIELDS))
         fields.setdefault("draft", visitor.new_key())
         kind = _kind_of(fields)
@@ -214,7 +223,12 @@ def _blueprint(fields: Fields, halls: list[SavedHall], now: datetime) -> Bluepri
 
 async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fields) -> HttpResponse:
     """Create the event and its series, and redirect to the next step. Raises `Problem`."""
-    event_id = await _create_with_newest_rules(visitor, blueprint.event, fields)
+    try:
+        event_id = await _create_with_newest_rules(visitor, blueprint.event, fields)
+    except Problem as problem:
+        if problem.code != "upgrade_in_progress" or _kind_of(fields) != "tours":
+            raise
+        event_id = await _create_with_newest_rules(visitor, with_row_per_time(blueprint.event), fields)
     if blueprint.needs_days:
         return visitor.redirect(f"/console/events/{event_id}/days/plan")
     if blueprint.series is None:

@@ -1,6 +1,6 @@
 """Settings with which the check-in page validates day tickets and time slots offline.
 
-A row is the consecutive time slots of one programme item.
+A row is the time slots of one programme item.
 """
 
 from __future__ import annotations
@@ -44,6 +44,7 @@ def slot_settings(spec: EventSpec, language: str) -> dict[str, Any]:
                 "starts_ms": slot.starts_ms,
                 "length_ms": slot.ends_ms - slot.starts_ms,
                 "numbering": slot.row.numbering,
+                "offsets": slot.row.offsets,
             }
             for slot in _first_slots(spec)
         },

@@ -187,17 +187,21 @@ def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, in
         and not (ticket and ticket_type.key == ticket.category and not ticket.slot)
     ]
     current_slot = ticket.slot if ticket and action == "move" else UNSET
+    # An exclusive slot has free places only for the order that booked it.
+    own_slots = [own.slot for own in order.registration.seats if own.status == "active" and not own.addon_to]
     slots = {
         ticket_type.key: [
             (slot.key, order.titles[slot.key])
             for slot_row in order.slot_rows.values()
             if ticket_type.key in slot_row.settings.categories
             for slot in slot_row.slots
-            if slot.free or slot.key == current_slot
+            if slot.free or slot.key == current_slot or (slot.key in own_slots and slot.taken < slot.capacity)
         ]
         for ticket_type in ticket_types
     }
     initial = {"category": ticket_types[0].key if ticket_types else ""}
+    if own_slots and (party_slot := own_slots[0]):
+        initial |= {f"slot.{key}": party_slot for key in slots}
     if ticket and current_slot:
         initial = {"category": ticket.category} | {f"slot.{key}": current_slot for key in slots}
     return initial, {"seat": ticket, "categories": ticket_types, "prices": prices, "slots": slots}

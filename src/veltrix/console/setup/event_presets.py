@@ -55,9 +55,9 @@ PRESETS: Final[Mapping[str, EventPreset]] = {
     "conference": EventPreset(
         hours=9,
         seats=200,
-        tickets=(PresetTicketType("early", price_percent=80), *_TWO_PRICES),
+        tickets=(PresetTicketType("early", price_percent=80), PresetTicketType("regular")),
         questions=(Question("company"), _DIET),
-        settings=_WAITLIST,
+        settings={**_WAITLIST, "attendee_names": True},
     ),
     "concert": EventPreset(hours=3, seats=200, tickets=_TWO_PRICES, settings={"returning": False}),
     "course": EventPreset(

@@ -88,12 +88,9 @@ def patch_of(
         **codes,
         **_updated_references(event, parser),
     }
-    for row in form.rows("t"):  # a group ticket must fit into an order
-        if (
-            row.changed("admits")
-            and event.seats_per_registration < people_per_ticket(row) <= limits.SEATS_PER_REGISTRATION_MAX
-        ):
-            body["seats_per_registration"] = people_per_ticket(row)
+    for row in form.rows("t"):
+        if row.changed("admits"):
+            body |= _order_limit_for_group(event, people_per_ticket(row))
     is_first_price = parser.has_prices and not any(
         ticket_type.may_cost for ticket_type in ticket_types(event)
     )
@@ -303,6 +300,18 @@ def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str,
     if questions != msgspec.to_builtins(event.form.questions):
         updates["form"] = {"version": event.form.version + 1, "questions": questions}
     return updates
+
+
+def _order_limit_for_group(event: EventOut, people: int) -> dict[str, int]:
+    """Raise the order limit if no group ticket fits, or if the default limit allows only one."""
+    limit = event.seats_per_registration
+    if limit >= (2 * people if limit == limits.SEATS_PER_REGISTRATION else people):
+        return {}
+    return {
+        "seats_per_registration": min(
+            people * limits.GROUP_TICKETS_PER_ORDER, limits.SEATS_PER_REGISTRATION_MAX
+        )
+    }
 
 
 def _updated_keys(keys: list[str], parser: TicketTypesParser, owner_name: str) -> list[str] | ParseFailure:

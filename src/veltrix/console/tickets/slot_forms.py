@@ -1,6 +1,6 @@
 """Converts the console's time slot dialogs into bodies for the API's PATCH request on an event.
 
-A slot is a bookable time, and a row is the consecutive slots of one programme item. For example, the row
+A slot is a bookable time, and a row is the slots of one programme item. For example, the row
 "Mathematics" at a parents' evening has twelve 10-minute slots from 17:00.
 
 Each patch edits a copy (`body`) of three lists of the event: the `programme`, which holds the rows; the
@@ -23,8 +23,9 @@ from veltrix.console.common.text_edits import edited_text
 from veltrix.console.common.ticket_types import currency_of, ticket_types, vat_rate, venue_pool
 from veltrix.console.tickets.form_values import Row as FormValues
 from veltrix.console.tickets.form_values import default_text
+from veltrix.console.tickets.hall_edits import parse_bounded_count
 from veltrix.console.tickets.patches import default_payment
-from veltrix.console.tickets.slot_times import RowTimes, require_number, row_times
+from veltrix.console.tickets.slot_times import RowTimes, require_number, row_times, time_fields
 from veltrix.domain import limits
 from veltrix.domain.slots.timetable import MORNING
 from veltrix.schemas.events import EventOut, SlotRowOut
@@ -44,9 +45,8 @@ def row_fields(event: EventOut, view: SlotRowView) -> Fields:
         "place": default_text(row.place),
         # The day's key in a multi-day event, or else its number, counted from 1.
         "day": row.day or str(item.day if row.weekdays else day_offset.days + 1),
-        "time": item.time,
-        "until": slots[-1].end_time[11:16],  # HH:MM of the ISO timestamp
-        "minutes": str(row.minutes) if row.count > 1 else "",
+        **time_fields(view),
+        "exclusive": "1" if row.exclusive else "",
         "capacity": str(row.capacity),
         "once": "1" if row.once else "",  # at most one slot of this row per ticket
         **{f"weekday.{number}": "1" for number in row.weekdays},
@@ -76,6 +76,20 @@ def parse_row_titles(lines: str, used_keys: set[str]) -> list[tuple[str, str, st
     return rows
 
 
+def row_settings(form: FormValues, times: RowTimes) -> _Body:
+    """Return the times and places of a room or host, as the API's `slots` has them. Raises `Problem`."""
+    capacity = parse_bounded_count("capacity", form.text("capacity"), limits.CAPACITY_MAX)
+    # The dialog hides the choice for add-ons, but still submits it.
+    is_exclusive = form.text("exclusive") and form.text("kind") not in (AS_ADDON, SLOTS_ONLY)
+    return times.slot_fields | {"capacity": capacity} | ({"exclusive": True} if is_exclusive else {})
+
+
+def largest_party(body: _Body) -> int:
+    """Return the order limit that lets one order fill any exclusive slot; 0 if there is none."""
+    largest: int = max((row["capacity"] for row in _slot_rows(body) if row.get("exclusive")), default=0)
+    return min(largest, limits.SEATS_PER_REGISTRATION_MAX)
+
+
 def add_rows_patch(event: EventOut, form: FormValues, addon_title: str) -> _Body:
     """Return a patch that adds a row of slots for each line of the field `titles`. Raises `Problem`."""
     used_keys = {item.slots.key for item in event.programme if item.slots}
@@ -85,9 +99,10 @@ def add_rows_patch(event: EventOut, form: FormValues, addon_title: str) -> _Body
     if not rows:
         raise invalid_body(FieldFault("/titles", "missing"))
     type_keys = _ticket_type_keys(event, body, form, addon_title)
+    times = row_times(event, form)
     for key, title, location in rows:
         item = {"title": None, "slots": {"key": key, "categories": type_keys, "place": None}}
-        body["programme"].append(_fill_item(item, row_times(event, form), form, title, location))
+        body["programme"].append(_fill_item(item, times, form, title, location))
     return _patch(event, body)
 
 
@@ -97,7 +112,7 @@ def change_row_patch(event: EventOut, form: FormValues, row: SlotRowOut, times: 
     item = _fill_item(_programme_item(body, row), times, form, form.text("title"), form.text("place"))
     # Published slots may have bookings, so they must be cancelled instead of removed.
     if item["slots"]["count"] < row.count and event.status != "draft":
-        raise invalid_body(FieldFault("/until", "slots_missing", {"given": form.text("title")}))
+        raise invalid_body(FieldFault("/times", "slots_missing", {"given": form.text("title")}))
     return _patch(event, body)
 
 
@@ -185,8 +200,9 @@ def _fill_item(item: _Body, times: RowTimes, form: FormValues, title: str, locat
         raise invalid_body(FieldFault("/title", "missing"))
     item.pop("next_date", None)
     item |= times.item_fields | {"title": edited_text(item["title"], title, form.language)}
-    item["slots"] |= times.slot_fields | {
-        "capacity": require_number(form.integer("capacity"), "capacity"),
+    for name in ("offsets", "exclusive"):  # the API omits their defaults
+        item["slots"].pop(name, None)
+    item["slots"] |= row_settings(form, times) | {
         "place": edited_text(item["slots"]["place"], location, form.language),
         "once": bool(form.text("once")),
         "weekdays": [number for number in range(1, 8) if form.text(f"weekday.{number}")],
@@ -195,12 +211,14 @@ def _fill_item(item: _Body, times: RowTimes, form: FormValues, title: str, locat
 
 
 def _patch(event: EventOut, body: _Body) -> _Body:
-    """Sort the programme, resize pools to match their slots, and return the changed fields."""
+    """Sort the programme, adjust pools and the order limit to the slots, and return the changed fields."""
     # Items after midnight (`next_date`) come last in their day.
     body["programme"].sort(
         key=lambda item: (item["day"], item.get("next_date", item["time"] < MORNING), item["time"])
     )
     before = _editable_fields(event)
+    if largest_party(body) > max(largest_party(before), event.seats_per_registration):
+        body["seats_per_registration"] = largest_party(body)
     event_capacity = next((pool.capacity for pool in event.pools if pool.key == venue_pool(event)), 0)
     for pool in body["pools"]:
         old_capacity, new_capacity = _slot_capacity(before, pool["key"]), _slot_capacity(body, pool["key"])

@@ -1,6 +1,6 @@
 """Console pages that list, add, edit and cancel an event's time slots, and show who booked them.
 
-A slot is a bookable time, and a row is the consecutive slots of one programme item. For example, the row
+A slot is a bookable time, and a row is the slots of one programme item. For example, the row
 "Mathematics" at a parents' evening has twelve 10-minute slots from 17:00.
 
 The pages can also edit all occurrences of a recurring event at once. `event.id` is then the id of the series,
@@ -31,7 +31,7 @@ from veltrix.console.tickets.slot_forms import (
     close_slots_patch,
     row_fields,
 )
-from veltrix.console.tickets.slot_times import RowTimes, row_times
+from veltrix.console.tickets.slot_times import RowTimes, convert_legacy_times, row_times
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
 from veltrix.ports.access import Scope
@@ -42,7 +42,12 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _ROW_PATH: Final = "/events/{event}/slots/rows/{row}"
-_FORM_FIELD_BY_API_FIELD: Final = {"count": "until", "programme": "titles", "amount_minor": "price"}
+_FORM_FIELD_BY_API_FIELD: Final = {
+    "count": "times",
+    "offsets": "times",
+    "programme": "titles",
+    "amount_minor": "price",
+}
 """The form field that shows an API field's errors, where the names differ."""
 
 
@@ -53,14 +58,22 @@ class SlotPages:
     @console_page("GET", "/events/{event}/slots", "slots", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
-        return visitor.page("slots.html", event=event, rows=(await read_slot_rows(visitor, event)).values())
+        rows = (await read_slot_rows(visitor, event)).values()
+        booked = [slot for row in rows if row.settings.exclusive for slot in row.slots if slot.taken]
+        # The first ticket in each exclusive slot names the party.
+        parties = {
+            booking.slot: booking
+            for booking in reversed(await _bookings(visitor, event, booked))
+            if not booking.waiting
+        }
+        return visitor.page("slots.html", event=event, rows=rows, parties=parties)
 
     @console_page("GET", "/events/{event}/slots/new", "newSlots", Scope.WRITE)
     async def new(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         first_day = event.days[0] if event.days else event
         # Suggest the hours of the first day (HH:MM), and at most one slot of the row per ticket (`once`).
-        fields = {"time": first_day.starts_at[11:16], "until": first_day.ends_at[11:16], "once": "1"}
+        fields = {"times": f"{first_day.starts_at[11:16]}-{first_day.ends_at[11:16]}", "once": "1"}
         if rows := await read_slot_rows(visitor, event):  # a new row usually has the same times
             *_, last_row = rows.values()
             fields = row_fields(event, last_row) | {"kind": _sale_mode(event, last_row)}
@@ -74,6 +87,7 @@ class SlotPages:
     @console_form("/events/{event}/slots/new", "addSlots", Scope.WRITE)
     async def add(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
+        fields = convert_legacy_times(fields)
         if "preview" in fields:
             return await _form(visitor, event, None, fields)
         with on_problem(_form, visitor, event, None, fields):
@@ -101,6 +115,7 @@ class SlotPages:
     @console_form(f"{_ROW_PATH}/edit", "changeSlots", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event, row = await _event_and_row(visitor)
+        fields = convert_legacy_times(fields)
         if "preview" in fields:
             return await _form(visitor, event, row, fields)
         with on_problem(_form, visitor, event, row, fields):
@@ -188,14 +203,16 @@ async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields
 
 
 async def _bookings(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut]) -> list[SlotBooking]:
-    """Return the bookings of some slots of one row, by filtering all pages of that row's bookings."""
+    """Return the bookings of some slots, by filtering those of their common row or else of the event."""
+    row_keys = {slot.item for slot in slots}
+    row_key = row_keys.pop() if len(row_keys) == 1 else ""
     keys = {slot.key for slot in slots}
     bookings = list[SlotBooking]()
     cursor = ""
     while slots and _can_have_bookings(event):
         path = f"/v1/events/{event.id}/slots/bookings"
         page = await visitor.api.read(
-            SlotBookingPage, path, item=slots[0].item, limit=limits.PAGE_MAX_ROWS, cursor=cursor
+            SlotBookingPage, path, item=row_key, limit=limits.PAGE_MAX_ROWS, cursor=cursor
         )
         bookings += [booking for booking in page.items if booking.slot in keys]
         if not (cursor := page.next_cursor or ""):
@@ -214,9 +231,9 @@ def _format_times(visitor: Visitor, event: EventOut, times: RowTimes) -> str:
     starts_ms = times.starts_ms
     fmt = visitor.fmt
     if event.id.startswith(SERIES):
-        when = fmt.hours(starts_ms.start, starts_ms.stop, event.time_zone)
+        when = fmt.hours(starts_ms[0], times.ends_ms, event.time_zone)
     else:
-        when = fmt.when(starts_ms.start, event.time_zone, starts_ms.stop)
+        when = fmt.when(starts_ms[0], event.time_zone, times.ends_ms)
     return f"{when} · {visitor.text['slots']['slot_count'].format(count=len(starts_ms))}"
 
 
@@ -224,14 +241,16 @@ async def _count_affected_orders(
     visitor: Visitor, event: EventOut, row: SlotRowView, times: RowTimes, fields: Fields
 ) -> int:
     """Count the orders whose time or place changes. For a series, the result is an upper bound."""
-    keeps_times = times.slot_fields["minutes"] == row.settings.minutes and all(
-        parse_instant(slot.start_time) in times.starts_ms for slot in row.slots
-    )
-    if keeps_times and fields.get("place", "").strip() == row_fields(event, row)["place"]:
-        return 0
+    moved = row.slots
+    keeps_place = fields.get("place", "").strip() == row_fields(event, row)["place"]
+    if keeps_place and times.slot_fields["minutes"] == row.settings.minutes:
+        if {parse_instant(slot.start_time) for slot in row.slots} <= set(times.starts_ms):
+            return 0
+        pairs = zip(row.slots, times.starts_ms, strict=False)
+        moved = [slot for slot, starts_ms in pairs if parse_instant(slot.start_time) != starts_ms]
     if event.id.startswith(SERIES):
         return await count_recipients(visitor, event)
-    return len({booking.registration for booking in await _bookings(visitor, event, row.slots)})
+    return len({booking.registration for booking in await _bookings(visitor, event, moved)})
 
 
 def _mail_hint(visitor: Visitor, bookings: Iterable[SlotBooking]) -> str:
@@ -288,7 +307,11 @@ async def _cancel_dialog(
         only=slot_key,
         slots=slots,
         back=_path(event, row),
-        booked=len(bookings),
+        booked=len(
+            {(booking.slot, booking.registration) for booking in bookings}
+            if row.settings.exclusive
+            else bookings
+        ),
         mailed=_mail_hint(visitor, bookings),
         reasons=list(visitor.faults(problem).values()),
         refund=visitor.fmt.money(refund_minor, currency_of(event)) if refund_minor else "",

@@ -1,18 +1,24 @@
-"""Converts the console's form for a row of consecutive time slots into start times and API fields.
+"""Converts between the times in the console's form for a room or host and the API's fields.
 
-For example, day 1 from 10:00 until 12:00 with 30 minutes per slot gives four slots. The day is one of the
-event's listed days or, if the event lists none, a number counted from its first date.
+The field `times` lists starts and periods. With 30 `minutes` and a `pause` of 15, "10:00-12:00, 14:00" gives
+slots at 10:00, 10:45, 11:30 and 14:00. The day is one of the event's listed days or, if the event lists none,
+a number counted from its first date.
 """
 
 from __future__ import annotations
 
+import re
 from datetime import date, datetime, time, timedelta
+from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
+from veltrix.console.common.pages import Fields
+from veltrix.console.common.slot_rows import SlotRowView
 from veltrix.console.tickets.form_values import Row
+from veltrix.console.tickets.hall_edits import parse_bounded_count
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import instant_ms
-from veltrix.domain.slots.timetable import is_night
+from veltrix.domain.slots.timetable import MORNING, is_night
 from veltrix.formatting.date_parsing import parse_clock
 from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.formatting.time_parsing import resolve_period
@@ -20,17 +26,94 @@ from veltrix.schemas.events import EventOut
 from veltrix.web.problems import FieldFault, invalid_body
 
 _DAY: Final = timedelta(days=1)
+_MINUTE_MS: Final = 60_000
 
 
 class RowTimes(NamedTuple):
     """The computed times of a row of slots, and the API fields that store them."""
 
-    starts_ms: range
+    starts_ms: list[int]
     """The start of each slot, in Unix milliseconds."""
+    ends_ms: int
+    """The end of the last slot."""
     item_fields: dict[str, Any]
     """The fields to set on the programme item."""
     slot_fields: dict[str, Any]
     """The fields to set on the item's `slots` object."""
+
+
+class _Entry(NamedTuple):
+    """A start or a period in the field `times`."""
+
+    is_next_date: bool
+    start: time
+    end: time | None
+
+
+def convert_legacy_times(fields: Fields) -> Fields:
+    """Convert a form of release 1.0.0, which had one period in two fields."""
+    return fields | {"times": f"{fields['time']}-{fields.get('until', '')}"} if "time" in fields else fields
+
+
+def time_fields(view: SlotRowView) -> Fields:
+    """Return the form's values for a row's times. A long run of evenly spaced slots becomes a period."""
+    row = view.settings
+    gaps = [later - earlier for earlier, later in pairwise(row.offsets)] or [row.minutes] * (row.count - 1)
+    step = max(row.minutes, min(gaps, default=0))
+    runs = [view.slots[:1]]
+    for gap, slot in zip(gaps, view.slots[1:], strict=False):
+        if gap != step:
+            runs.append([])
+        runs[-1].append(slot)
+    entries = []
+    pause = 0
+    for run in runs:
+        starts = [slot.start_time[11:16] for slot in run]  # HH:MM of the ISO timestamp
+        if row.offsets and len(run) <= limits.LISTED_SLOT_TIMES_MAX:
+            entries += starts
+        else:
+            entries.append(f"{starts[0]}-{run[-1].end_time[11:16]}")
+            pause = step - row.minutes
+    return {
+        "times": ", ".join(entries),
+        "minutes": str(row.minutes) if gaps else "",
+        "pause": str(pause or ""),
+    }
+
+
+def times_on(day: date, zone: str, form: Row) -> RowTimes:
+    """Resolve the form's times for a row whose first slot is on `day`. Raises `Problem`."""
+    entries = _parse_entries(form)
+    # A start without an end is resolved as a period of a whole day.
+    periods = [
+        resolve_period(day + entry.is_next_date * _DAY, entry.start, entry.end or entry.start, zone)
+        for entry in entries
+    ]
+    lengths = {period.minutes for period in periods}
+    if min(lengths) <= 0:
+        raise invalid_body(FieldFault("/times", "skipped_time"))
+    if form.text("minutes"):
+        minutes = parse_bounded_count("minutes", form.text("minutes"), min(lengths))
+    elif len(lengths) == 1 and all(entry.end for entry in entries):
+        (minutes,) = lengths
+    else:
+        raise invalid_body(FieldFault("/minutes", "missing"))
+    step = minutes
+    if form.integer("pause") not in (None, 0):
+        step += parse_bounded_count("pause", form.text("pause"), limits.SLOT_ROW_MINUTES_MAX)
+    first_ms = min(instant_ms(period.starts_at, zone) for period in periods)
+    starts = set[int]()
+    for entry, period in zip(entries, periods, strict=True):
+        start = (instant_ms(period.starts_at, zone) - first_ms) // _MINUTE_MS
+        starts.update(range(start, start + period.minutes - minutes + 1, step) if entry.end else [start])
+    offsets = sorted(starts)
+    is_consecutive = all(later - earlier == minutes for earlier, later in pairwise(offsets))
+    return RowTimes(
+        [first_ms + offset * _MINUTE_MS for offset in offsets],
+        first_ms + (offsets[-1] + minutes) * _MINUTE_MS,
+        {"time": f"{entries[0].start:%H:%M}"},
+        {"minutes": minutes, "count": len(offsets)} | ({} if is_consecutive else {"offsets": offsets}),
+    )
 
 
 def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
@@ -38,7 +121,7 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
 
     `previous_start` is the local start time of the row being edited, if any.
     """
-    start_time, end_time = _parse_time_field(form, "time"), _parse_time_field(form, "until")
+    start_time = _parse_entries(form)[0].start
     listed_day = next((candidate for candidate in event.days if candidate.key == form.text("day")), None)
     day_start, day_end = map(
         datetime.fromisoformat, ((listed_day or event).starts_at, (listed_day or event).ends_at)
@@ -69,30 +152,37 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
         assumed_after_midnight
         and ((slot_start.date() == first_date and is_night_nearer) or was_after_midnight)
     )
-    period = resolve_period(
-        slot_start.date() + is_after_midnight * _DAY, start_time, end_time, event.time_zone
-    )
-    if period.minutes <= 0:
-        raise invalid_body(FieldFault("/time", "skipped_time"))
-    minutes = require_number(form.integer("minutes") or period.minutes, "minutes")
-    if minutes > period.minutes:
+    times = times_on(slot_start.date() + is_after_midnight * _DAY, event.time_zone, form)
+    times.item_fields["day"] = day_number
+    times.slot_fields["day"] = listed_day and listed_day.key
+    if is_after_midnight != assumed_after_midnight:
+        times.item_fields["next_date"] = is_after_midnight
+    return times
+
+
+def _parse_entries(form: Row) -> list[_Entry]:
+    """Parse and sort the field `times`. "14:00, 11:00" is one date, but "22:00, 1:00" passes midnight."""
+    texts = [text for text in re.split("[,;]", form.text("times")) if text.strip()]
+    if not texts:
+        raise invalid_body(FieldFault("/times", "missing"))
+    if len(texts) > limits.SLOTS_MAX:
         raise invalid_body(
-            FieldFault("/minutes", "outside_one_to", {"given": minutes, "most": period.minutes})
+            FieldFault("/times", "many_entries", {"count": len(texts), "most": limits.SLOTS_MAX})
         )
-    starts_ms = instant_ms(period.starts_at, event.time_zone)
-    length_ms = minutes * 60_000
-    count = period.minutes // minutes
-    return RowTimes(
-        range(starts_ms, starts_ms + count * length_ms, length_ms),
-        {"time": f"{start_time:%H:%M}", "day": day_number}
-        | ({} if is_after_midnight == assumed_after_midnight else {"next_date": is_after_midnight}),
-        {"minutes": minutes, "count": count, "day": listed_day and listed_day.key},
-    )
+    entries = list[_Entry]()
+    has_passed_midnight = False
+    for text in texts:
+        start, *ends = map(_parse_time, re.split("[-\N{EN DASH}]", text, maxsplit=1))
+        is_before_first = bool(entries) and start < entries[0].start
+        has_passed_midnight |= is_before_first and f"{start:%H:%M}" < MORNING <= f"{entries[0].start:%H:%M}"
+        entries.append(_Entry(is_before_first and has_passed_midnight, start, ends[0] if ends else None))
+        has_passed_midnight |= any(end <= start for end in ends)
+    return sorted(entries, key=lambda entry: (entry.is_next_date, entry.start))
 
 
-def _parse_time_field(form: Row, name: str) -> time:
-    if (clock := parse_clock(form.text(name))) is None:
-        raise invalid_body(FieldFault(f"/{name}", "no_clock", {"given": form.text(name)}))
+def _parse_time(text: str) -> time:
+    if (clock := parse_clock(text)) is None:
+        raise invalid_body(FieldFault("/times", "no_clock", {"given": text.strip()}))
     return clock
 
 

@@ -53,7 +53,6 @@ _OPTIONAL_INPUTS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "t": {  # ticket type
         "summary": ("summary",),
         "seats": ("seats",),  # the type's own capacity
-        "admits": ("admits",),  # people per ticket
         "days": (),  # the days on which the ticket is valid
         "who": ("who",),  # who may buy: everybody, or only people with an access code
         "approval": ("approval",),

@@ -279,7 +279,11 @@ class EventSpec:
     venue: Text | None = None
     windows: tuple[Window, ...] = ()
     seats_per_registration: int = setting(
-        10, since=1, least=1, most=limits.SEATS_PER_REGISTRATION_MAX, added_later=False
+        limits.SEATS_PER_REGISTRATION,
+        since=1,
+        least=1,
+        most=limits.SEATS_PER_REGISTRATION_MAX,
+        added_later=False,
     )
     seats_per_person: int | None = setting(
         None, since=1, least=1, most=limits.SEATS_PER_PERSON_MAX, added_later=False
@@ -664,6 +668,8 @@ class PreviousTime:
     version: int
     starts_ms: int
     ends_ms: int
+    offsets_ms: tuple[int, ...] = field(default=(), metadata=ADDED_LATER)
+    """How long after slot 1 the slots 2, 3 and so on began; empty for consecutive slots."""
 
 
 @dataclass(frozen=True, slots=True)

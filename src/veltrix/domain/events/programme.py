@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from msgspec import UnsetType
@@ -12,9 +13,7 @@ from veltrix.domain.events.text import Text
 
 @dataclass(frozen=True, slots=True)
 class SlotRow:
-    """The bookable times of a programme item: `count` consecutive slots of `minutes`, each with
-    `capacity`.
-    """
+    """The bookable times of a room or host: `count` slots of `minutes`, each for `capacity` people."""
 
     key: str
     minutes: int
@@ -37,6 +36,13 @@ class SlotRow:
     Slots inserted before existing slots get new, higher numbers, so that the keys of booked slots do not
     change.
     """
+    offsets: tuple[int, ...] = field(default=(), metadata=ADDED_LATER)
+    """The minutes from the item's time to each slot's start; empty if the slots are consecutive."""
+    exclusive: bool = field(default=False, metadata=ADDED_LATER)
+    """Whether an order has its slot to itself, even if places remain."""
+
+    def offset_minutes(self, position: int) -> int:
+        return self.offsets[position] if position < len(self.offsets) else position * self.minutes
 
     def numbers(self) -> tuple[int, ...]:
         """The numbers of all slots, in order of time."""
@@ -70,6 +76,11 @@ def is_slot_key(pool: str) -> bool:
 
 def row_key_of(slot: str) -> str:
     return slot.partition("/")[0]
+
+
+def is_among(slot: str, keys: Collection[str]) -> bool:
+    """Whether the keys name the slot or its whole row."""
+    return slot in keys or row_key_of(slot) in keys
 
 
 def ticket_kind_key(ticket_type: str, slot: str | UnsetType | None) -> str:

@@ -17,7 +17,7 @@ from veltrix.domain.events.change_aspects import ChangeAspect
 from veltrix.domain.events.event import Change, Day, Event, EventSpec, EventStatus, PreviousTime
 from veltrix.domain.events.local_times import local_time
 from veltrix.domain.slots.schedule import ScheduleEntry
-from veltrix.domain.slots.timetable import reference_slots
+from veltrix.domain.slots.timetable import Slot, compared_slots
 
 
 def announced_changes(
@@ -69,20 +69,24 @@ def previous_times(event: Event, spec: EventSpec) -> tuple[PreviousTime, ...]:
     """Return the previous times of moved days and slot rows (`Moves.previous`) for a new specification."""
     if event.status is EventStatus.DRAFT or not spec.has_own_schedules:
         return ()
-    old, new = _periods(event.spec), _periods(spec)
+    old, new = _day_periods(event.spec), _day_periods(spec)
     moved = {
         key: PreviousTime(key, event.version + 1, *old[key])
         for key in new
-        if old.get(key, new[key]) != new[key]  # a newly added day or row has not moved
+        if old.get(key, new[key]) != new[key]  # a newly added day has not moved
     }
+    for key, pairs in compared_slots(event.spec, spec):
+        if any(old_slot.times_ms != new_slot.times_ms for old_slot, new_slot in pairs):
+            first, *others = (old_slot for old_slot, _ in pairs)
+            offsets_ms = tuple(slot.starts_ms - first.starts_ms for slot in others)
+            moved[key] = PreviousTime(key, event.version + 1, *first.times_ms, offsets_ms)
+    keys = {*new, *(row.key for row in spec.slot_rows)}
     # Earlier moves are kept as long as their day or row exists and has not moved again.
-    return tuple(({time.key: time for time in event.moves.previous if time.key in new} | moved).values())
+    return tuple(({time.key: time for time in event.moves.previous if time.key in keys} | moved).values())
 
 
-def _periods(spec: EventSpec) -> dict[str, tuple[int, int]]:
-    """Return the start and end in ms of each day, and of slot 1 of each slot row, by key."""
-    days = {day.key: (day.starts_ms(spec.time_zone), day.ends_ms(spec.time_zone)) for day in spec.days}
-    return days | {key: (slot.starts_ms, slot.ends_ms) for key, slot in reference_slots(spec).items()}
+def _day_periods(spec: EventSpec) -> dict[str, tuple[int, int]]:
+    return {day.key: (day.starts_ms(spec.time_zone), day.ends_ms(spec.time_zone)) for day in spec.days}
 
 
 class ScheduleMove(NamedTuple):
@@ -98,15 +102,21 @@ def schedule_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int
     moves = []
     for period, _, slot in schedule:
         if not period.cancelled and (time := previous.get(slot.row.key if slot else period.key)):
-            # Only slot 1's previous time is stored. Other slots are offset by whole slot lengths.
-            slot_offset = slot.row.position(slot.number) - slot.row.position(1) if slot else 0
-            offset_ms = slot_offset * (time.ends_ms - time.starts_ms)
+            offset_ms = _previous_offset_ms(time, slot) if slot else 0
             starts, ends = (
                 local_time(at_ms + offset_ms, event.spec.time_zone)
                 for at_ms in (time.starts_ms, time.ends_ms)
             )
-            moves.append(ScheduleMove(Day(period.key, starts, ends), period))
+            if slot is None or (starts, ends) != _times(period):  # a row may have moved only in part
+                moves.append(ScheduleMove(Day(period.key, starts, ends), period))
     return tuple(moves)
+
+
+def _previous_offset_ms(time: PreviousTime, slot: Slot) -> int:
+    """How long after slot 1 the slot began before the move. A slot that was added since has not moved."""
+    if time.offsets_ms:
+        return dict(enumerate((0, *time.offsets_ms), 1)).get(slot.number, slot.starts_ms - time.starts_ms)
+    return (slot.row.position(slot.number) - slot.row.position(1)) * (time.ends_ms - time.starts_ms)
 
 
 def changes_since(event: Event, version: int) -> list[Change]:

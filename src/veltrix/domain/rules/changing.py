@@ -53,7 +53,7 @@ from veltrix.domain.rules.slots.choosing import chosen_slot
 from veltrix.domain.rules.transfers import with_new_code
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.timetable import find_slot
-from veltrix.domain.waitlist_promotion import can_seat, hold_s, seated_addon
+from veltrix.domain.waitlist_promotion import can_extend, hold_s, seated_addon
 
 
 def move(context: Context, body: Move) -> StepResult:
@@ -265,7 +265,7 @@ def _apply_move(
         return refused(Refusal.PAYMENT_REFUSED, detail)
     # Count one seat in each pool that the new kind uses and the old kind does not.
     needed_seats.update(dict(event.need_of((kind,))).keys() - dict(event.need_of((ticket.kind,))).keys())
-    if not can_seat(event, tuple(sorted(needed_seats.items()))):
+    if not can_extend(event, registration, tuple(sorted(needed_seats.items()))):
         return refused(
             Refusal.FULL, f"there is no room in {'slot' if slot else 'category'} {slot or type_key!r}"
         )
@@ -301,7 +301,7 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
     if isinstance(slot, StepResult):
         return slot
     needed_seats = event.need_of((ticket_kind_key(body.category, slot),) * ticket_type.seat_count)
-    if registration.status in SEATED and not can_seat(event, needed_seats):
+    if registration.status in SEATED and not can_extend(event, registration, needed_seats):
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
     ticket = Ticket(event.next_seat, body.category, ticket_type.price_minor, ticket_type.currency)
     ticket.slot = slot or UNSET

@@ -1,19 +1,19 @@
 """Adjusts an event when the organizer adds time slots: the event's times grow to cover the slots, and
 existing slots keep their numbers.
 
-A row is a programme item's consecutive slots, such as tours at 10:00, 10:30 and 11:00. `spec` holds the
+A row is a programme item's slots, such as tours at 10:00, 10:30 and 11:00. `spec` holds the
 event's new settings, and `before` its previous settings.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
-from itertools import pairwise
+from itertools import count, pairwise
 
 from veltrix.domain.events.event import Day, EventSpec
 from veltrix.domain.events.local_times import end_ms, local_time
 from veltrix.domain.events.programme import ProgrammeItem
-from veltrix.domain.slots.timetable import Slot, item_slots, reference_slots
+from veltrix.domain.slots.timetable import Slot, item_slots
 
 _MINUTE_MS = 60_000
 
@@ -87,32 +87,26 @@ def _earliest_ms(spec: EventSpec) -> int:
 
 
 def with_stable_slot_numbers(before: EventSpec, spec: EventSpec) -> EventSpec:
-    """Keep the numbers of existing slots when earlier slots are added to a row, because tickets refer to
-    them.
+    """Keep the numbers of existing slots when slots are added to a row, because tickets refer to them.
 
     If 9:30 is added before 10:00 and 10:30, the slots are numbered 3, 1, 2. If the row no longer has all its
     previous times, it counts as moved instead, and the numbers move with it.
     """
-    old_first_slots = reference_slots(before)  # slot number 1 of each row, by the row's key
+    old_items = {item.slots.key: item for item in before.programme if item.slots}
 
     def renumbered(item: ProgrammeItem) -> ProgrammeItem:
-        if (row := item.slots) is None or (old_slot := old_first_slots.get(row.key)) is None:
+        if not ((row := item.slots) and (old_item := old_items.get(row.key)) and (old_row := old_item.slots)):
             return item
-        row = replace(row, numbering=old_slot.row.numbering)
-        (new_slot,) = item_slots(spec, replace(item, slots=row), numbers=(1,))
-        # Without renumbering, slot 1 would now start this many slot lengths earlier.
-        added_count, rest_ms = divmod(
-            old_slot.starts_ms - new_slot.starts_ms, new_slot.ends_ms - new_slot.starts_ms
-        )
-        if (
-            0 < added_count <= row.count - old_slot.row.count  # the row starts earlier but ends no earlier
-            and not rest_ms  # the new times line up with the old times
-            and row.minutes == old_slot.row.minutes
-        ):
-            next_number = old_slot.row.count + 1
-            row = replace(
-                row, numbering=(*range(next_number, next_number + added_count), *old_slot.row.numbers())
-            )
-        return replace(item, slots=row)
+        old_numbers = {slot.starts_ms: slot.number for slot in item_slots(before, old_item)}
+        starts_ms = [slot.starts_ms for slot in item_slots(spec, item)]
+        numbering = old_row.numbering
+        # Consecutive slots of another length count as moved, even if some of their times coincide.
+        is_comparable = row.minutes == old_row.minutes or row.offsets or old_row.offsets
+        if is_comparable and old_numbers.keys() <= set(starts_ms):
+            leading_ms = starts_ms[: starts_ms.index(max(old_numbers)) + 1]
+            if len(leading_ms) > old_row.count:
+                new_numbers = count(old_row.count + 1)
+                numbering = tuple(old_numbers.get(start_ms) or next(new_numbers) for start_ms in leading_ms)
+        return replace(item, slots=replace(row, numbering=numbering))
 
     return replace(spec, programme=tuple(map(renumbered, spec.programme)))

@@ -1,13 +1,13 @@
 """Computes an event's time slots (bookable times, such as appointments) from its programme.
 
-A programme item may have a `SlotRow`, which describes consecutive slots of equal length. Only the row is
+A programme item may have a `SlotRow`, which describes slots of equal length. Only the row is
 stored. A slot's key is `<row key>/<number>`, and `category` is the key of a ticket type.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import date, datetime, timedelta
 from typing import Final, NamedTuple
 
@@ -37,6 +37,14 @@ class Slot(NamedTuple):
     @property
     def capacity(self) -> int:
         return 0 if self.is_closed else self.row.capacity
+
+    @property
+    def times_ms(self) -> tuple[int, int]:
+        return self.starts_ms, self.ends_ms
+
+    def free(self, taken: int) -> int:
+        """The places that a new order can get."""
+        return 0 if taken and self.row.exclusive else max(0, self.capacity - taken)
 
     def is_on_sale(self, now_ms: int) -> bool:
         return not self.is_closed and now_ms < self.starts_ms
@@ -86,8 +94,8 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
             item.title,
             row,
             number,
-            first_ms + position * length_ms,
-            first_ms + (position + 1) * length_ms,
+            starts_ms := first_ms + row.offset_minutes(position) * _MINUTE_MS,
+            starts_ms + length_ms,
             is_row_closed or number in row.closed,
         )
         for position, number in positions
@@ -127,20 +135,33 @@ def pool_capacities(spec: EventSpec) -> dict[str, int]:
     }
 
 
-def reference_slots(spec: EventSpec) -> dict[str, Slot]:
-    """Slot 1 of each row, by the row's key. The times of the other slots follow from it."""
-    return {slot.row.key: slot for item in spec.programme for slot in item_slots(spec, item, numbers=(1,))}
+def exclusive_slot_keys(spec: EventSpec) -> set[str]:
+    return {f"{row.key}/{number}" for row in spec.slot_rows if row.exclusive for number in row.numbers()}
+
+
+def compared_slots(before: EventSpec, after: EventSpec) -> Iterator[tuple[str, list[tuple[Slot, Slot]]]]:
+    """Yield the key of each row that both versions have, with its old and new slots in order of number.
+
+    Consecutive slots can only move together, so slot 1 stands for all of them.
+    """
+    old_items = {item.slots.key: item for item in before.programme if item.slots}
+    for item in after.programme:
+        if (row := item.slots) and (old_item := old_items.get(row.key)) and (old_row := old_item.slots):
+            count = min(row.count, old_row.count) if row.offsets or old_row.offsets else 1
+            numbers = range(1, count + 1)
+            old_slots, new_slots = item_slots(before, old_item, numbers), item_slots(after, item, numbers)
+            yield row.key, list(zip(old_slots, new_slots, strict=True))
 
 
 def moved_rows(before: EventSpec, after: EventSpec) -> list[str]:
-    """The keys of the rows that have another time or place."""
-    earlier = reference_slots(before)
-    return [
-        key
-        for key, new in reference_slots(after).items()
-        if (old := earlier.get(key))
-        and (old.starts_ms, old.ends_ms, old.row.place) != (new.starts_ms, new.ends_ms, new.row.place)
-    ]
+    """The keys of the rows that have another time or place. A partly moved row gives its slots' keys."""
+    keys = []
+    for row_key, pairs in compared_slots(before, after):
+        moved = [
+            new.key for old, new in pairs if (old.times_ms, old.row.place) != (new.times_ms, new.row.place)
+        ]
+        keys += [row_key] if len(moved) == len(pairs) else moved
+    return keys
 
 
 def clashing_slot(slot: Slot, others: Iterable[Slot]) -> Slot | None:

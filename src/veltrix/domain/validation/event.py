@@ -681,7 +681,7 @@ def _check_programme(spec: EventSpec) -> Iterator[Fault]:
 
 
 def _check_slot_row(path: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]:
-    """Validate a row of consecutive bookable time slots, such as six tours of 30 minutes."""
+    """Validate a row of bookable time slots, such as six tours of 30 minutes."""
     if not _KEY.fullmatch(row.key):
         yield Fault(f"{path}.key", "key_characters", {"given": row.key})
     # Each row and each day has a check-in list with its own key, so all these keys must differ.
@@ -692,7 +692,7 @@ def _check_slot_row(path: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
         yield Fault(f"{path}.key", "slot_key_taken", {"given": row.key})
     for field, value, maximum in (
         ("minutes", row.minutes, limits.SLOT_ROW_MINUTES_MAX),
-        ("count", row.count, limits.SLOT_ROW_MINUTES_MAX // max(1, row.minutes)),
+        ("count", row.count, len(row.offsets) or limits.SLOT_ROW_MINUTES_MAX // max(1, row.minutes)),
         ("capacity", row.capacity, limits.CAPACITY_MAX),
         *(("closed", number, row.count) for number in row.closed),
         *(("weekdays", number, 7) for number in row.weekdays),
@@ -702,6 +702,11 @@ def _check_slot_row(path: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
     # `numbering` orders the first slots by time: (3, 1, 2) if a third slot was inserted at the start.
     if sorted(row.numbering) != list(range(1, min(len(row.numbering), row.count) + 1)):
         yield Fault(f"{path}.numbering", "slot_numbering")
+    later_offsets = sorted({offset for offset in row.offsets if 0 < offset < limits.SLOT_ROW_MINUTES_MAX})
+    if row.offsets and (row.offsets != (0, *later_offsets) or len(row.offsets) != row.count):
+        yield Fault(f"{path}.offsets", "slot_offsets")
+    if row.exclusive and spec.is_addon_row(row):
+        yield Fault(f"{path}.exclusive", "slot_exclusive")
     for key in row.categories:
         if spec.ticket_type(key) is None:
             yield Fault(f"{path}.categories", "not_a_category", {"given": key})

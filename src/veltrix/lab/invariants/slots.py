@@ -52,7 +52,9 @@ def _minutes(spec: EventSpec, ticket: Ticket) -> set[tuple[object, int]]:
     key, _, number = (ticket.slot or "").partition("/")
     for item in spec.programme:
         if (row := item.slots) and row.key == key and int(number) not in row.closed:
-            first = int(item.time[:2]) * 60 + int(item.time[3:]) + row.position(int(number)) * row.minutes
+            first = (
+                int(item.time[:2]) * 60 + int(item.time[3:]) + row.offset_minutes(row.position(int(number)))
+            )
             return {(row.day or item.day, minute) for minute in range(first, first + row.minutes)}
     return set()
 

@@ -25,7 +25,7 @@ from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.protocol import entry_id
 from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus
-from veltrix.domain.events.programme import row_key_of
+from veltrix.domain.events.programme import is_among
 from veltrix.domain.facts import (
     APPROVED,
     DAY_REFUND,
@@ -524,7 +524,7 @@ def _with_moved_slots(variant: Variant, data: NoticeData, lines: Sequence[Ticket
     moved_tickets = [
         ticket
         for ticket in sorted_by_slot(spec, registration.active_tickets())
-        if ticket.slot and row_key_of(ticket.slot) in moved_rows
+        if ticket.slot and is_among(ticket.slot, moved_rows)
         if (ticket.addon.ticket if ticket.addon else ticket.number) in ticket_numbers
     ]
     overlapped = (

@@ -35,6 +35,8 @@ class SlotOption(NamedTuple):
     is_offered: bool
     """Whether the option can be selected."""
     slot: Slot
+    most: int
+    """The most people for whom an order can book the slot or join its waitlist."""
 
 
 class SlotGroup(NamedTuple):
@@ -140,9 +142,13 @@ class SlotPicker:
     def _row_group(self, field: str, options: list[SlotOption]) -> SlotGroup:
         spec = self._spec
         first_slot = options[0].slot
+        row = first_slot.row
         detail = _joined(
             self._day_and_place(first_slot),
-            self._format_duration(first_slot.row.minutes) if spec.is_addon_row(first_slot.row) else "",
+            self._format_duration(row.minutes)
+            if row.offsets or row.exclusive or spec.is_addon_row(row)
+            else "",
+            self._text["exclusive"].format(most=row.capacity) if row.exclusive and row.capacity > 1 else "",
             options[0].price,
             "" if any(self._view.free_in(option.slot) for option in options) else self._text["full"],
         )
@@ -152,7 +158,7 @@ class SlotPicker:
             title=title,
             detail=detail,
             is_row=True,
-            is_single=first_slot.row.once,
+            is_single=row.once,
             options=options,
         )
 
@@ -187,7 +193,7 @@ class SlotPicker:
             )
         elif not free_seats:
             note = text["waitlist" if self._may_wait else "full"]
-        elif slot.capacity > 1 and self._is_scarce(slot, free_seats):
+        elif slot.capacity > 1 and not slot.row.exclusive and self._is_scarce(slot, free_seats):
             note = text["left"].format(count=free_seats)
         is_offered = clashing is None and (free_seats > 0 or self._may_wait)
         # The suffix tells the server that the visitor knowingly chose a full slot.
@@ -202,6 +208,7 @@ class SlotPicker:
             is_chosen=is_offered and slot.key in chosen,
             is_offered=is_offered,
             slot=slot,
+            most=slot.capacity if self._may_wait else free_seats,
         )
 
 

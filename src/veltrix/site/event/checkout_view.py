@@ -262,7 +262,7 @@ class Checkout:
         groups = [addon.group for addon in requested_addons if addon.group]
         return str(self._text["extras_one_of" if len(set(groups)) < len(groups) else "extras_need_tickets"])
 
-    @property
+    @cached_property
     def entry_groups(self) -> list[SlotGroup]:
         tickets = [ticket.key for ticket in self.page.on_sale]
         return SlotPicker(self.view, self._fmt).entry_groups(tickets, set(self.values.values()))
@@ -337,6 +337,9 @@ class Checkout:
             max_quantity = min(
                 max_quantity, seats_in_scarcest_pool(self._free, (last_step or ticket_type).pools)
             )
+        if max_quantity and (slot_limits := self._slot_limits(ticket_type.key)):
+            max_quantity = min(max_quantity, max(slot_limits))
+            note = self._text["slots"]["full"] if max_quantity < ticket_type.admits else note
         later_price = (
             next_step.price if next_step is not None and next_step.price != ticket_type.price else ""
         )
@@ -349,6 +352,11 @@ class Checkout:
             most=max_quantity // people_per_ticket,
             prices=self._prices(ticket_type, max_quantity),
         )
+
+    def _slot_limits(self, type_key: str) -> list[int]:
+        """The most people that each entry time of the ticket type takes."""
+        options = (option for group in self.entry_groups for option in group.options)
+        return [option.most for option in options if type_key in option.slot.row.categories]
 
     def _prices(self, ticket_type: TicketTypeView, count: int) -> list[int]:
         """Return `TicketRow.prices` for up to `count` people.

@@ -64,9 +64,14 @@ class SlotSelection:
             return
         self.fields[entry_fields(self._spec)[slot.row.key]] = slot.key
         self.lines[slot_label(self._spec, slot, self._fmt), False] = 1
-        if not self._take(slot):
-            self.waits = self._spec.waitlist is not None and self._taken[slot.key] <= slot.capacity
-            self.entry_fault = self.entry_fault if self.waits else self._text["too_few"]
+        if self._take(slot):
+            return
+        is_too_large = self._taken[slot.key] > slot.capacity
+        self.waits = self._spec.waitlist is not None and not is_too_large
+        if not self.waits:
+            self.entry_fault = self._text["too_large" if is_too_large else "too_few"].format(
+                most=slot.capacity
+            )
 
     def _add_addons(self, index: int, type_key: str, *, needs_addon_slot: bool) -> None:
         spec = self._spec

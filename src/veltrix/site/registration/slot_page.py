@@ -25,7 +25,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.lookup import active_addons, active_ticket
 from veltrix.domain.slots.schedule import addons_without_slot, closed_slots, has_begun_slot, overlapping_slots
-from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.slots.timetable import exclusive_slot_keys, find_slot
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.slot_labels import slot_place, slot_time, ticket_kind_label
@@ -262,8 +262,10 @@ def _slot_groups(
     current_slots = [changed_item.slot] if changed_item and changed_item.slot else []
     if changed_item and not current_slots:
         return []
-    # Leave out the item's own place, so that its current slot does not appear full.
+    # Leave out the item's own place and the order's exclusive slots, so that they do not appear full.
     taken = Counter(view.slots_taken) - Counter(current_slots if has_place else ())
+    for key in exclusive_slot_keys(spec).intersection(own.slot for own in order.tickets() if has_place):
+        del taken[key]
     picker = SlotPicker(replace(view, slots_taken=taken), fmt, may_wait=not has_place)
     if changed_item is ticket:
         return picker.entry_groups([ticket.category], current_slots)

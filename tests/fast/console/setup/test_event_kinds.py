@@ -16,6 +16,7 @@ from tests.support.console.forms import form_of
 from tests.support.console.kinds import (
     BLOOD_DRIVE,
     CAMP,
+    ESCAPE_ROOMS,
     PARENTS_EVENING,
     THEATRE,
     TOURS,
@@ -24,7 +25,7 @@ from tests.support.console.kinds import (
 )
 from tests.support.platform import order_body
 from tests.support.series.series import fetch_dates, wait_for_series
-from tests.support.slots import MUSEUM, slot_order_body
+from tests.support.slots import EVENING, MUSEUM, slot_order_body
 
 MEETUP = {"kind": "free", "begins": "2031-01-20T14:00", "ends": "2031-01-20T19:00"}
 
@@ -47,6 +48,7 @@ def tabs(page):
         (THEATRE | {"hall": "", "seats": "70"}, "= 210 tickets", 70, "Dates People Tickets Money"),
         (TOURS, "1 day × 2 times = 2 a week", 30, "Dates Schedule People Tickets Money"),
         (TOURS | {"times": "7 pm", "price": ""}, "= 1 a week", 15, "Dates People Tickets"),
+        (ESCAPE_ROOMS, "1 day × 2 rooms × 4 times = 8 a week", 48, "Dates Schedule People Tickets Money"),
         (CAMP, "One ticket for all 10 days", 24, "Overview People Tickets Money"),
     ],
 )
@@ -71,9 +73,12 @@ async def test_each_kind_opens_with_the_capacity_that_its_form_announced(
     [
         (BLOOD_DRIVE, "begins", "soon"),
         (BLOOD_DRIVE, "begins", "9999-12-31"),
-        (BLOOD_DRIVE, "until", "25:00"),
+        (BLOOD_DRIVE, "times", "14:00-25:00"),
+        (BLOOD_DRIVE, "times", ","),
+        (BLOOD_DRIVE, "pause", "-15"),
+        (TOURS, "minutes", ""),
         (BLOOD_DRIVE, "minutes", "301"),
-        (BLOOD_DRIVE, "seats", "0"),
+        (BLOOD_DRIVE, "capacity", "0"),
         (BLOOD_DRIVE, "time_zone", "Mars"),
         (BLOOD_DRIVE, "titles", "Maths\n" * 101),
         (THEATRE, "begins.2", "Sunday"),
@@ -196,11 +201,11 @@ async def test_a_series_lists_its_messages_and_filters_its_people_by_tour():
         member = await sign_in()
         event = await create_and_open(platform, member, TOURS)
         series_path = f"/console/series/{event['series']}"
-        for name, slot in (("Early", "at-1100/1"), ("Late", "at-1400/1")):
+        for name, slot in (("Early", "entry/1"), ("Late", "entry/2")):
             await platform.register(
                 event["id"], order_body(name) | {"seats": [{"category": "ticket", "slot": slot}]}
             )
-        people = await member.open(f"{series_path}/attendees?slot=at-1400")
+        people = await member.open(f"{series_path}/attendees?slot=entry/2")
         assert ">Late<" in people and ">Early<" not in people
         new_message_path = re.search(
             r'href="([^"]+/messages/new[^"]+)"', await member.open(f"{series_path}/messages")
@@ -227,6 +232,28 @@ async def test_a_camp_has_its_days_and_asks_only_the_parent(meets, days):
         assert {"s0.attendee", "s1.attendee", "s1.q.born", "q.phone"} <= form_of(page).keys()
         # €180 for the first child, and 20% less for the second.
         assert "q.guardian" in page and "s1.email" not in page and "€324" in page
+
+
+async def test_a_conference_asks_for_each_name_and_has_no_half_price():
+    async with running_console() as (platform, _, sign_in):
+        event = await create_and_open(
+            platform, await sign_in(), MEETUP | {"kind": "conference", "price": "390"}
+        )
+        assert [ticket_type["key"] for ticket_type in event["categories"]] == ["early", "regular"]
+        page = (await platform.public.get(f"/e/{event['id']}?step=details&n.early=3")).text
+        assert {"s1.attendee", "s2.attendee"} <= form_of(page).keys()
+
+
+@pytest.mark.parametrize(("limit", "admits", "raised"), [(10, 8, 24), (10, 4, 10), (8, 8, 8), (8, 20, 50)])
+async def test_an_order_can_have_several_tables_unless_the_organizer_chose_one(limit, admits, raised):
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
+        event = await platform.open_event(**EVENING, seats_per_registration=limit)
+        editor = form_of(await member.open(f"/console/events/{event}/tickets?add=t"))
+        assert "t1.admits" in editor
+        await member.send(editor | {"t1.title": "Table", "t1.admits": str(admits)})
+        saved = (await platform.organizer.get(f"/v1/events/{event}")).json()
+        assert (saved["categories"][1]["admits"], saved["seats_per_registration"]) == (admits, raised)
 
 
 async def test_a_camp_order_is_edited_with_the_childs_name():

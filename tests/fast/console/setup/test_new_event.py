@@ -211,13 +211,13 @@ async def test_editing_a_default_text_drops_its_default_translations():
         await ada.open(f"{path}/settings/details")
         review = await ada.send({"description": "Bring a laptop.", "q1.label": "T-shirt"})
         await ada.send(form_of(review))
-        editor = form_of(await ada.open(f"{path}/tickets?edit=t-reduced"))
+        editor = form_of(await ada.open(f"{path}/tickets?edit=t-regular"))
         review = await ada.send(
-            {name: "Maps" if text == "Reduced" else text for name, text in editor.items()}
+            {name: "Maps" if text == "Regular" else text for name, text in editor.items()}
         )
         await ada.send(form_of(review))
         created = (await platform.organizer.get(f"/v1/events/{path.split('/')[3]}")).json()
-        maps = next(ticket_type for ticket_type in created["categories"] if ticket_type["key"] == "reduced")
+        maps = next(ticket_type for ticket_type in created["categories"] if ticket_type["key"] == "regular")
         changed = created["description"], created["form"]["questions"][1]["label"], maps["title"]
         assert [value["values"] for value in changed] == [
             {"en": "Bring a laptop."},

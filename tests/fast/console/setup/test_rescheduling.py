@@ -152,7 +152,7 @@ async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day,
         event_client = await open_event_client(platform, EVENING | times)
         browser = await sign_in()
         fields = {"kind": "extra", "titles": "Bar", "capacity": "3", "minutes": "60"}
-        fields |= {"day": day, "time": first[11:], "until": last[11:]}
+        fields |= {"day": day, "times": f"{first[11:]}-{last[11:]}"}
         preview = await submit_without_confirming(
             browser, f"{event_client.console}/slots/new", **fields, preview="1"
         )

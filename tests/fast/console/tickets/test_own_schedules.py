@@ -60,7 +60,7 @@ async def test_transfer_offer_shows_the_day_and_slots_of_its_ticket():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = await platform.open_event(**FESTIVAL)
-        workshop = {"titles": "Knots, Tent", "day": "day-2", "until": "20:00", "capacity": "5"}
+        workshop = {"titles": "Knots, Tent", "day": "day-2", "times": "19:00-20:00", "capacity": "5"}
         await ada.send(form_of(await ada.open(f"/console/events/{event}/slots/new")) | workshop)
         # Find the checkout field that chooses a time slot for the first ticket.
         field = re.search(
@@ -88,7 +88,13 @@ async def test_overview_lists_workshops_grouped_by_price():
         ada = await sign_in()
         event = await platform.open_event(**FESTIVAL)
         for titles, price in ("Knots\nRadar", "20"), ("Sails", "30"):
-            workshop = {"titles": titles, "price": price, "day": "day-2", "until": "20:00", "capacity": "5"}
+            workshop = {
+                "titles": titles,
+                "price": price,
+                "day": "day-2",
+                "times": "19:00-20:00",
+                "capacity": "5",
+            }
             await ada.send(form_of(await ada.open(f"/console/events/{event}/slots/new")) | workshop)
         await platform.register(event, order_body("Bo"))
         page = await ada.open(f"/console/events/{event}")

@@ -72,7 +72,7 @@ async def test_appointments_can_be_booked_swapped_moved_and_cancelled():
         assert "19:20 to 19:30 · Room 12" in normalize_text(
             (await swap_slot(platform, order_response, "seat=2", {"slot": "maths/3"})).text
         )
-        moved = await submit(ada, f"{base}/rows/art/edit", {"time": "19:10", "until": "22:10"})
+        moved = await submit(ada, f"{base}/rows/art/edit", {"times": "19:10-22:10"})
         assert ">Bo<" in moved
         assert "Overlaps with Maths" in moved
         assert "Overlaps with Maths" in (await platform.public.get(order_response.url.path)).text

@@ -250,7 +250,7 @@ async def test_revealing_optional_fields_keeps_input_and_saves_nothing():
         path = f"/console/events/{event}/tickets"
         assert not text_fields(await ada.open(path))
         page = await ada.open(f"{path}?add=t")
-        assert list(text_fields(page)) == ["t1.title", "t1.price"]
+        assert list(text_fields(page)) == ["t1.title", "t1.price", "t1.admits"]
         page = await ada.send({"t1.title": "Crew", "t1.price": "20", "do": "step"})
         page = await ada.send(text_fields(page) | {"t1.s0.price": "1", "t1.s0.sold": "1", "do": "step"})
         page = await ada.send(

@@ -56,9 +56,8 @@ NEW_EVENT = {
 APPOINTMENTS = {
     "Name": "Parents’ evening",
     "Day": "2031-09-18",
-    "From": "16:00",
-    "Until": "18:00",
-    "Hosts, one per line (optional)": "Mathematics, Room 12\nEnglish, Room 14\nBiology, Room 21",
+    "Times": "16:00-18:00",
+    "Rooms or hosts (optional)": "Mathematics, Room 12\nEnglish, Room 14\nBiology, Room 21",
 }
 PERFORMANCES = {
     "Name": "The Tempest",
@@ -71,7 +70,7 @@ PERFORMANCES = {
 TOURS = {
     "Name": "Old town walk",
     "Sat": " ",
-    "At": "11:00, 14:00",
+    "Times": "11:00, 14:00",
     "Starting": "2031-06-07",
     "Ticket price (EUR)": "15",
 }

@@ -25,13 +25,16 @@ async def test_slots_are_added_booked_and_swapped(tab):
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/slots")
         for kind, fields in (
-            ("extra", {"Names": "Knots, Room 2\nRadar", "Until": "20:00", "Price per slot (EUR)": "40"}),
+            (
+                "extra",
+                {"Names": "Knots, Room 2\nRadar", "Times": "19:00-20:00", "Price per slot (EUR)": "40"},
+            ),
             ("extra", {"Names": "Maths, Room 12\nArt\nMusic\nLatin", "Minutes per slot": "20"}),
             ("entry", {"Names": "Entry", "Minutes per slot": "20"}),
         ):
             await tab.open_dialog("Add time slots")
             await tab.run(f"{option(kind)}.click()")
-            await tab.fill({"Until": "22:00", "Places per slot": "3"} | fields)
+            await tab.fill({"Times": "19:00-22:00", "People per slot": "3"} | fields)
             await check_page(tab)
             await tab.leave("document.querySelector('dialog[open] form.stack').requestSubmit()")
         await check_page(tab)
@@ -63,6 +66,17 @@ async def test_slots_are_added_booked_and_swapped(tab):
         assert "Radar, Sat 4 Oct" in " ".join((await tab.run("document.body.innerText")).split())
 
 
+async def test_the_chosen_entry_time_limits_the_quantity(tab):
+    async with served_console() as (platform, url, _):
+        event = await platform.open_event(**MUSEUM)
+        await platform.register(event, slot_order_body("Ada", "entry/1"))
+        await tab.open(f"{url}/e/{event}?n.std=3")
+        quantity = "document.getElementsByName('n.std')[0]"
+        for slot, expected in ("entry/2", ["3", "3"]), ("entry/1", ["2", "2"]), ("entry/3", ["2", "3"]):
+            await tab.run(f"{option(slot)}.click()")
+            assert await tab.run(f"[{quantity}.value, {quantity}.max]") == expected
+
+
 async def test_offline_check_in_validates_time_slots(tab):
     """The first scan uses the default list, the entrance. The later scans use lists of programme items."""
     async with served_console() as (platform, url, _):
@@ -71,7 +85,10 @@ async def test_offline_check_in_validates_time_slots(tab):
             "registration"
         ]
         # Adding earlier slots must not change the time of the booked slot "entry/2".
-        earlier_programme = [programme_item("entry", "18:00", "std", count=5), *MUSEUM["programme"][1:]]
+        earlier_programme = [
+            programme_item("entry", "18:00", "std", count=6, offsets=[0, 20, 60, 75, 90, 120]),
+            *MUSEUM["programme"][1:],
+        ]
         (
             await platform.organizer.patch(f"/v1/events/{event}", json={"programme": earlier_programme})
         ).raise_for_status()

@@ -160,7 +160,8 @@ const slotsOf = (keys) =>
     const [name, number] = key.split("/");
     const row = door.rows?.[name];
     const position = number <= row?.numbering?.length ? row.numbering.indexOf(Number(number)) : number - 1;
-    const starts = row?.starts_ms + position * row?.length_ms;
+    const starts = row?.starts_ms +
+      (row?.offsets?.length ? row.offsets[position] * 60_000 : position * row?.length_ms);
     return row ? [{ ...row, starts, ends: starts + row.length_ms }] : [];
   });
 

@@ -1,7 +1,7 @@
 """Chooses and validates the time slot of a new or changed ticket.
 
-A slot is a bookable time within an event, such as an appointment, and a row is a sequence of consecutive
-slots. `category` is the key of a ticket type.
+A slot is a bookable time within an event, such as an appointment, and a row is the slots of one room or
+host. `category` is the key of a ticket type.
 """
 
 from __future__ import annotations
@@ -39,7 +39,8 @@ def chosen_slot(
     elif len(offered := [slot for slot in slots if _is_offered(context, slot)]) == 1:
         slot = offered[0]
     elif party_size and (coming := [slot for slot in offered if context.now_ms < slot.ends_ms]):
-        slot = min(coming, key=lambda slot: (event.pools[slot.key].free < party_size, slot.starts_ms))
+        free_seats = event.free_seats()
+        slot = min(coming, key=lambda slot: (free_seats[slot.key] < party_size, slot.starts_ms))
     else:
         return refused(Refusal.SLOT_NOT_OFFERED, f"category {category!r} needs a slot")
     if slot is None or category not in slot.row.categories:

@@ -5,15 +5,26 @@ const countOf = ({ field }) =>
   field.type === "number" ? Number(field.value) || 0 : Number(field.checked || field.type === "hidden");
 const sumOf = (some) => some.reduce((sum, row) => sum + countOf(row) * row.admits, 0);
 
+// How many tickets of a row fit into the chosen entry time, beside the other tickets.
+function roomInSlot(row) {
+  const slotOf = ({ key }) => form.querySelector(`[data-types~="${key}"] :checked`);
+  const slot = slotOf(row);
+  const others = tickets.filter((other) => other !== row && slotOf(other) === slot);
+  return slot ? Math.floor((slot.dataset.most - sumOf(others)) / row.admits) : Infinity;
+}
+
 // Other counters limit the `changed` one, and keep their values.
 function update(changed) {
-  for (const row of rows.filter(({ field }) => field.type === "number")) {
+  for (const row of [changed, ...rows].filter((row) => row?.field.type === "number")) {
     const room = !row.admits
       ? row.most
       : tickets.includes(row)
       ? Math.floor((settings.most - sumOf(tickets)) / row.admits) + countOf(row)
       : sumOf(tickets.filter(({ key }) => !row.goesWith || row.goesWith.split(" ").includes(key)));
-    row.field.max = Math.max(0, Math.min(row.most, row === changed ? room : Math.max(room, countOf(row))));
+    row.field.max = Math.max(
+      0,
+      Math.min(row.most, roomInSlot(row), row === changed ? room : Math.max(room, countOf(row))),
+    );
     if (countOf(row) > Number(row.field.max)) row.field.value = row.field.max;
     row.field.parentElement.dispatchEvent(new Event("input", { bubbles: true })); // for the kit's buttons
   }
@@ -35,6 +46,7 @@ function update(changed) {
 
 form.addEventListener("input", ({ target }) => {
   const changed = rows.find(({ field }) => field === target);
+  if (target.dataset.most) update();
   if (!changed) return;
   // Each ticket has one add-on of a group, so the others give way.
   const rivals = rows.filter(({ group }) => group && group === changed.group);
