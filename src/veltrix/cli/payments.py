@@ -150,6 +150,8 @@ def _format_difference(difference: dict[str, Any]) -> str:
     """Format a difference between our records and the provider's, with its remedy."""
     from veltrix.formatting.formats import amount
 
+    if not difference["payment"]:
+        return f"{difference['said']}\n  {difference['remedy']}"
     recorded, at_provider = (
         amount(difference[field], difference["currency"], "en") for field in ("ours_minor", "theirs_minor")
     )

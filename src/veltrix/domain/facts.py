@@ -58,8 +58,8 @@ class FactKind(StrEnum):
     """A registration or one seat was transferred to another person."""
     REGISTRATION_CHANGED = "registration.changed"
     """Names, answers or money changed. With the reason `refund_progress`, a refund began or ended without
-    being sent. With `account_settled`, the unpaid charges for a cancelled event were removed. With
-    `test_payment`, money that was paid with a test key was taken out of the books."""
+    being sent. With `account_settled`, VAT was corrected, or the unpaid charges for a cancelled event were
+    removed. With `test_payment`, money that was paid with a test key was taken out of the books."""
     SEAT_CHECKED_IN = "seat.checked_in"
     """A ticket was checked in."""
     SEAT_CHECK_IN_UNDONE = "seat.check_in_undone"
@@ -218,7 +218,7 @@ CHARGEBACK: Final = "chargeback"
 TEST_PAYMENT: Final = "test_payment"
 """A recorded payment turned out to be test money, and has left the books."""
 ACCOUNT_SETTLED: Final = "account_settled"
-"""The reason of a change that removed the unpaid charges for a cancelled event. It leads to no notice."""
+"""The reason of a change that corrected VAT, or removed the unpaid charges for a cancelled event."""
 
 REFUND_FAILED: Final = "refund_failed"
 """The reason of a payment fact that records a failed refund."""

@@ -475,6 +475,7 @@ INVOICES_MAX: Final = 200  # of an order, with credit notes; then the last one i
 INVOICES_BY_BUYER_MAX: Final = 10  # documents per order; then only the organizer can reissue the invoice
 REQUESTED_INVOICES_MAX: Final = 100  # documents per order; then only automatic corrections are issued
 TAX_PARTS_MAX: Final = 5
+KEPT_VAT_VERSIONS_MAX: Final = 200  # earlier versions of an event's ticket types whose sales keep their VAT
 INVOICE_ADDRESS_ABOVE_MINOR: Final = {"EUR": 25_000, "GBP": 25_000, "CHF": 40_000}
 """The highest invoice total that needs no buyer address under German, British and Swiss law."""
 INVOICE_LINE_MAX_CHARS: Final = 200

@@ -32,6 +32,7 @@ from veltrix.domain.commands import (
     ErasePerson,
     FixRound,
     FollowEvent,
+    IssueInvoice,
     JoinOccurrence,
     Move,
     RecordDispute,
@@ -101,7 +102,8 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     Approve: {"declined_person": 12},
     Cancel: {"returned": 13},
     ErasePerson: {"applications": 12},
-    RecordPayment: {"device": 12, "test": 13},
+    RecordPayment: {"device": 12, "test": 13, "recovered": 14},
+    IssueInvoice: {"others_paid_by_ticket": 14},
     SettleAccount: {"test_payment": 13},
     ReversePayment: {"device": 12},
     RecordRefund: {"device": 12, "only_seats": 12},
@@ -123,7 +125,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     Move: {"slot": 12, "together": 12},
     ProgrammeItem: {"slots": 12, "next_date": 13},
     SlotRow: {"numbering": 13, "offsets": 14, "exclusive": 14},
-    ChangeEvent: {"note": 12, "silent": 12, "rescheduling": 13},
+    ChangeEvent: {"note": 12, "silent": 12, "rescheduling": 13, "keep_sold_vat": 14},
     Draw: {"proves_winners": 12, "publishes_removals": 13},
     EventSpec: {name: setting.since for name, setting in SETTINGS.items() if setting.since > BASE_RULES}
     | {"quantity_discounts": 12, "hall": 12, "postponed_ms": 14},
@@ -172,6 +174,8 @@ class Fix(Enum):
     DONATION_IS_NO_TICKET = 14, "donations that use up no limit and need no draw or approval"
     SHARED_TRANSFER = 14, "one deadline for a booking's bank transfer, and changes of date before it arrives"
     GIFT_PASSES = 14, "passes with one visit, which holders can give away"
+    VAT_CORRECTIONS = 14, "corrected VAT rates in the journal and on invoices"
+    REAL_REFUNDS = 14, "no refunds of real money to test cards"
     POSTPONEMENT = 14, "postponing without a date, and moving an unattended event for 90 days"
     MESSAGES_FOLLOW_EVENT = 14, "scheduled messages that move with their event"
     OCCURRENCE_SPANS_SLOTS = 14, "dates of a series that start with their first slot"

@@ -448,7 +448,13 @@ class EventOperations:
             if "change_note" in patch
             else UNSET
         )
-        return ChangeEvent(spec, event.version, note, silent=merged_body.notify is False or UNSET)
+        return ChangeEvent(
+            spec,
+            event.version,
+            note,
+            silent=merged_body.notify is False or UNSET,
+            keep_sold_vat=merged_body.keep_sold_vat or UNSET,
+        )
 
     @_status_operation("open", "Open or reopen registration", Refusal.EVENT_POSTPONED)
     async def open(self, request: HttpRequest) -> JsonResponse[EventOut]:

@@ -29,7 +29,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.invoicing import is_settled
 from veltrix.domain.orders.registration import Invoice, Registration
-from veltrix.domain.rules.billing import charged_to, open_invoice
+from veltrix.domain.rules.billing import charged_to, open_invoices
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.formatting.formats import amount, format_day
 from veltrix.invoices.branding import load_invoice_brandings
@@ -198,7 +198,8 @@ def _notes(request: _RenderRequest, invoice: Invoice, content: InvoiceTexts | No
     address.
     """
     order = order_of_invoice(request.registration, invoice)
-    if invoice != open_invoice(request.registration, order):
+    invoices = open_invoices(request.registration, order)
+    if invoice not in invoices:
         return []
     templates = texts(request.language, "invoices")["mail"]
     placeholders = {"name": invoice.name}
@@ -207,7 +208,7 @@ def _notes(request: _RenderRequest, invoice: Invoice, content: InvoiceTexts | No
     placeholders["days"] = " · ".join(format_day(day, request.language) for day in days)
     note_keys = ["dates_receipt" if content is not None and content.receipt else "dates"] if days else []
     charged = charged_to(order, request.event, request.registration, invoice.language)
-    note_keys += ["settled"] if is_settled(invoice, charged.paid_minor) else []
+    note_keys += ["settled"] if is_settled(invoice, charged.paid_for(invoice, invoices)) else []
     note_keys += ["no_address"] if content is not None and lacks_address(invoice, content) else []
     return [templates[key].format(**placeholders) for key in note_keys]
 

@@ -12,6 +12,7 @@ transferred ticket's invoice line to the recipient's registration. Their invoice
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from msgspec import UNSET
@@ -21,11 +22,13 @@ from veltrix.domain.commands import IssueInvoice
 from veltrix.domain.money.invoicing import (
     InvoiceCharges,
     amounts_of,
+    is_settled,
     is_wrongly_marked_paid,
     total_of,
     without_tickets,
 )
 from veltrix.domain.money.orders import order_of, order_of_holder
+from veltrix.domain.money.vat import corrected_types
 from veltrix.domain.orders.registration import (
     SEATED,
     EncryptedPayload,
@@ -41,6 +44,7 @@ from veltrix.domain.rules.billing import (
     invoices_of,
     is_invoiced,
     open_invoice,
+    open_invoices,
     order_awaiting_invoice,
     refunded_charges_minor,
 )
@@ -68,19 +72,23 @@ class Bill:
         self.registration, self.cached_event = parts.billing.registration, parts.billing.cached_event
         self.documents = invoices_of(self.registration, order)
         """The order's invoices and credit notes."""
+        self.open_invoices = open_invoices(self.registration, order)
+        """The invoices that no credit note has cancelled, whether they are paid or not."""
         self.invoice = open_invoice(self.registration, order)
-        """The open invoice: the one that no credit note has cancelled, whether it is paid or not."""
+        """The newest open invoice."""
         self.has_pending_request = order_awaiting_invoice(self.registration) == order
         """Whether an invoice was requested at checkout (`invoice_wish`) and is not issued yet."""
+        self.is_withheld = bool(self.registration.invoice_wish and self.registration.invoice_wish.withheld)
         self._split_off_tickets = bills_legacy.split_off_tickets(parts)
         """The numbers of the tickets whose lines the old rules moved to another registration."""
         # The language affects only the lines' titles, so any language serves for comparing amounts.
         billing_charges, self._other_charges = self._compute_charges(
             LANGUAGES[0], by_old_rules=not has_journal
         )
-        self.lines = (*billing_charges.lines, *self._other_charges.lines)
+        self._charges = billing_charges.plus(self._other_charges)
+        self.lines = self._charges.lines
         """The current charges of all parts, as invoice lines."""
-        self.paid_minor = billing_charges.paid_minor + self._other_charges.paid_minor
+        self.paid_minor = self._charges.paid_minor
         self._legacy_transferred_charges = bills_legacy.charges_to_repeat(self.invoice, parts)
         self.total_minor = total_of((*self.lines, *self._legacy_transferred_charges.lines))
 
@@ -107,8 +115,18 @@ class Bill:
 
     @property
     def invoiced_lines(self) -> tuple[InvoiceLine, ...]:
-        """The open invoice's lines, without transferred tickets that another registration corrects."""
-        return () if self.invoice is None else without_tickets(self.invoice.lines, self._split_off_tickets)
+        """The open invoices' lines, without transferred tickets that another registration corrects."""
+        lines = (line for invoice in self.open_invoices for line in invoice.lines)
+        return without_tickets(lines, self._split_off_tickets)
+
+    def settled_invoices(self) -> list[Invoice]:
+        """Return the correct, open invoices that asked for money, and have been paid since."""
+        return [
+            invoice
+            for invoice in self.open_invoices
+            if is_settled(invoice, self._charges.paid_for(invoice, self.open_invoices))
+            and not self.is_outdated()
+        ]
 
     def is_outdated(self) -> bool:
         """Return whether the invoice needs a correction.
@@ -120,11 +138,9 @@ class Bill:
         # A registration gets its `account` with its first change under the new rules.
         if self.has_journal and all(part.registration.account is UNSET for part in self.all_parts):
             billing_charges, others = self._compute_charges(LANGUAGES[0], by_old_rules=True)
-            if not self._differs(
-                (*billing_charges.lines, *others.lines), billing_charges.paid_minor + others.paid_minor
-            ):
+            if not self._differs(billing_charges.plus(others)):
                 return False
-        return self._differs(self.lines, self.paid_minor)
+        return self._differs(self._charges)
 
     def is_only_rebooked(self) -> bool:
         """Return whether the amounts are as invoiced, so that at most their occurrences have changed."""
@@ -186,7 +202,7 @@ class Bill:
         )
 
     def has_current_service_dates(self) -> bool:
-        """Whether the open invoice still has the right service dates. The event may have been moved."""
+        """Whether the open invoices still have the right service dates. The event may have been moved."""
         starts, ends = service_time(self.cached_event.event.spec, self.registration)
         # A line's `seats` are ticket numbers. A line for another occurrence has its own `day`; the other
         # lines use the invoice's dates. Cancellation fees (`kept`) are ignored.
@@ -196,8 +212,9 @@ class Bill:
         return self.invoice is not None and all(
             line.day == day_by_ticket.get(line.seats[0], starts[:_DATE_CHARS])
             if line.day
-            else (self.invoice.starts, self.invoice.ends) == (starts, ends)
-            for line in self.invoiced_lines
+            else (invoice.starts, invoice.ends) == (starts, ends)
+            for invoice in self.open_invoices
+            for line in without_tickets(invoice.lines, self._split_off_tickets)
             if not line.kept
         )
 
@@ -222,6 +239,9 @@ class Bill:
             elsewhere=self._split_off_tickets or UNSET,
             order=self.order,
             others_due_ms=min(payment_deadlines_ms) if payment_deadlines_ms else UNSET,
+            others_paid_by_ticket=others.paid_by_ticket
+            if self.cached_event.event.spec.separate_invoices
+            else UNSET,
         )
 
     def reissue_command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
@@ -241,21 +261,30 @@ class Bill:
             elsewhere=tuple(sorted(bills_legacy.corrected_tickets(self.parts))) or UNSET,
         )
 
-    def _differs(self, lines: tuple[InvoiceLine, ...], paid_minor: int) -> bool:
-        """Return whether the open invoice has other amounts than `lines`, or is wrongly marked as paid."""
+    def _differs(self, charged: InvoiceCharges) -> bool:
+        """Return whether the open invoices have other amounts, or one is wrongly marked as paid."""
         event_by_ticket = {
             number: part.cached_event.event.id
             for part in reversed(self.all_parts)
             for number in part.numbers.values()
         }
-        if amounts_of(self.invoiced_lines, event_by_ticket) != amounts_of(lines, event_by_ticket):
+        by_rate = {
+            key
+            for part in self.all_parts
+            for key in corrected_types(part.cached_event.event, part.registration)
+        }
+        amounts = partial(amounts_of, events=event_by_ticket, by_rate=by_rate)
+        if amounts(self.invoiced_lines) != amounts(charged.lines):
             return True
         spans_registrations = bool(self._other_charges.lines) and not self._split_off_tickets
-        if not spans_registrations or self.invoice is None:
+        if not spans_registrations:
             return False
         # An invoice that was paid stays right after a refund, but not after the reversal of a mistake.
         refunded_minor = sum(refunded_charges_minor(self.order, part.registration) for part in self.all_parts)
-        return is_wrongly_marked_paid(self.invoice, paid_minor + refunded_minor)
+        return any(
+            is_wrongly_marked_paid(invoice, charged.paid_for(invoice, self.open_invoices) + refunded_minor)
+            for invoice in self.open_invoices
+        )
 
     def _compute_charges(self, language: str, *, by_old_rules: bool) -> tuple[InvoiceCharges, InvoiceCharges]:
         """Return the charges of the billing registration, and the combined charges of all other parts."""
@@ -269,12 +298,12 @@ class Bill:
                 )
                 for part in self.all_parts
             )
-        lines = tuple(
-            self._to_shared_invoice_line(line, part)
-            for part, charged in zip(self.parts.others, others, strict=True)
-            for line in charged.lines
-        )
-        return billing_charges, InvoiceCharges(lines, sum(charged.paid_minor for charged in others))
+        combined = InvoiceCharges()
+        for part, charged in zip(self.parts.others, others, strict=True):
+            lines = tuple(self._to_shared_invoice_line(line, part) for line in charged.lines)
+            paid_by_ticket = tuple((part.numbers[number], minor) for number, minor in charged.paid_by_ticket)
+            combined = combined.plus(InvoiceCharges(lines, charged.paid_minor, paid_by_ticket))
+        return billing_charges, combined
 
     def _to_shared_invoice_line(self, line: InvoiceLine, part: Part) -> InvoiceLine:
         """Convert another part's line for the shared invoice: renumber its tickets and add its occurrence."""

@@ -8,6 +8,7 @@ invoice. Progress is stored after each page of registrations.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -93,9 +94,12 @@ class CancelledEvents:
             for registration in page
             if account_of(cached_event.event.spec, registration).due_minor()
         ]
-        await asyncio.gather(
-            *(self._settle(cached_event, registration, record.value) for registration in unpaid)
-        )
+        if record.value.has_journal:
+            await settle_accounts(self._commands, cached_event, unpaid, "cancelled event")
+        else:
+            for registration in unpaid:
+                for order in orders_of(registration):
+                    await self._reconciler.review(registration, order)
         now_ms = self._ports.clock.now_ms()
         if page:
             await self._records.change(
@@ -105,17 +109,17 @@ class CancelledEvents:
             due_ms = _NEVER if record.value.has_journal else now_ms + limits.INVOICE_RETRY_MAX_MS
             await self._records.change(record, Settlement(), due_ms=due_ms)
 
-    async def _settle(
-        self, cached_event: CachedEvent, registration: Registration, settlement: Settlement
-    ) -> None:
-        if not settlement.has_journal:
-            for order in orders_of(registration):
-                await self._reconciler.review(registration, order)
-            return
-        command = SettleAccount(registration.id)
-        name = f"{registration.id}/{registration.version}"
-        if await self._commands.submit_named(cached_event, command, "cancelled event", name) is None:
-            raise Problem("overloaded")
+
+async def settle_accounts(
+    commands: SystemCommands, cached_event: CachedEvent, registrations: Sequence[Registration], purpose: str
+) -> None:
+    """Submit a `SettleAccount` for each registration. Raises `Problem` if one is not decided in time."""
+    submissions = (
+        commands.submit_named(cached_event, SettleAccount(order.id), purpose, f"{order.id}/{order.version}")
+        for order in registrations
+    )
+    if None in await asyncio.gather(*submissions):
+        raise Problem("overloaded")
 
 
 def _cancelled_event(numbered: NumberedFact) -> str | None:

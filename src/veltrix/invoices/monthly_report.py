@@ -14,9 +14,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import NamedTuple
 
 from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.accounts.journal import (
     CASH_SIGNS,
     CHARGEBACK_KINDS,
@@ -31,7 +33,7 @@ from veltrix.domain.events.event import Event, Text
 from veltrix.domain.money.invoicing import rate_sums, tax_in
 from veltrix.domain.orders.registration import Invoice
 from veltrix.invoices.accounting_payments import REFUND_KINDS, CashEntry, FactPosition
-from veltrix.invoices.content import InvoiceTexts, gift_minor, lacks_address
+from veltrix.invoices.content import InvoiceTexts, gift_minor, lacks_address, owed_minor
 from veltrix.invoices.uninvoiced_sales import Sale, SalesAccumulator
 from veltrix.journal.closed_months import ClosedMonths, Closing
 from veltrix.organizers.bulk.job_operations import OpenInvoice, TaxSum
@@ -112,6 +114,17 @@ class _InvoicedOrder:
         """Return the unpaid amount, limited to the current charges even while a credit note is pending."""
         invoiced_minor = sum(document.signed(document.invoice.total_minor()) for document in self.documents)
         return max(0, min(invoiced_minor, self.charged_minor) - self.paid_minor)
+
+    def open_by_invoice(self, order_id: str) -> list[tuple[ReportDocument, int]]:
+        """Return the invoices to list with their unpaid amounts. Of separate ones, the newest are unpaid."""
+        valid, open_minor = self.valid_invoices(), self.open_minor()
+        own = [document for document in valid if document.order == order_id]
+        if not any(document.invoice.separate for document in own):
+            return [((own or valid or self.invoices())[-1], open_minor)] if valid or open_minor else []
+        asked = [(document.key, owed_minor(document.invoice)) for document in reversed(own)]
+        prepaid = [(document.key, document.invoice.paid_minor) for document in reversed(own)]
+        unpaid = list(take_in_order(open_minor, asked + prepaid))
+        return [(document, sum(minor for key, minor in unpaid if key == document.key)) for document in own]
 
 
 class MonthlyReport:
@@ -343,13 +356,8 @@ class MonthlyReport:
         """The invoices of this and earlier months that were unpaid at its end, or that lack the buyer's
         address; the longest overdue first."""
         listed = []
-        for order_id, order in self._orders.items():
-            valid = order.valid_invoices()
-            open_minor = order.open_minor()
-            if not valid and not open_minor:
-                continue
-            own = [document for document in valid if document.order == order_id]
-            document = (own or valid or order.invoices())[-1]
+        amounts = (order.open_by_invoice(order_id) for order_id, order in self._orders.items())
+        for document, open_minor in chain.from_iterable(amounts):
             event, registration, _, invoice, texts = document
             needs_address = texts is not None and lacks_address(invoice, texts)
             if open_minor or needs_address:

@@ -21,7 +21,6 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import IssueInvoice
 from veltrix.domain.events.event import Event
-from veltrix.domain.money.invoicing import is_settled
 from veltrix.domain.orders.registration import Invoice
 from veltrix.domain.outcomes import Refusal
 from veltrix.invoices.bills import Bill
@@ -93,6 +92,7 @@ class InvoiceOut(msgspec.Struct):
     order: str
     practice: bool
     unreadable: bool
+    valid: bool
 
 
 class InvoiceList(msgspec.Struct):
@@ -113,6 +113,7 @@ class InvoiceList(msgspec.Struct):
     xrechnung: bool
     idempotency_key: str | UnsetType = UNSET
     next_cursor: str | None = None
+    requested_buyer: Buyer | UnsetType = UNSET
 
 
 _EXAMPLE: Final = {
@@ -276,6 +277,9 @@ class InvoiceOperations:
                 items_by_number[document.invoice.name] = _invoice_out(bill, document, retention_years, today)
         own_bill = next((bill for bill in bills if bill.order == access.order), None)
         details = await service.details.offered(access.cached_event.event.organizer)
+        requested = None
+        if default_bill is not None and default_bill.has_pending_request:
+            requested = await service.current_texts(default_bill)
         return InvoiceList(
             [*items_by_number.values()],
             may_ask=own_bill is not None and await service.buyer_may_request(access, own_bill),
@@ -284,6 +288,7 @@ class InvoiceOperations:
             receipts=details is not None and details.receipts,
             order=access.order if default_bill is None else default_bill.order,
             xrechnung=details is not None and details.buyer_form.xrechnung,
+            requested_buyer=UNSET if requested is None else buyer_of(requested),
         )
 
     async def _find_document(self, request: HttpRequest) -> tuple[Event, Invoice, InvoiceTexts]:
@@ -306,7 +311,7 @@ def _default_bill(bills: Sequence[Bill]) -> Bill | None:
 
 def _invoice_out(bill: Bill, document: OrderDocument, retention_years: int, today: str) -> InvoiceOut:
     invoice, texts, registration, _ = document
-    is_current = invoice is bill.invoice
+    is_current = invoice in bill.open_invoices
     is_outdated = is_current and bill.is_outdated()
     kept_until = registration.kept_until(invoice, retention_years)
     return InvoiceOut(
@@ -321,10 +326,11 @@ def _invoice_out(bill: Bill, document: OrderDocument, retention_years: int, toda
         receipt=texts is not None and texts.receipt,
         electronic=texts is not None and has_electronic(invoice, texts),
         kept_until=kept_until,
-        settled=is_current and not is_outdated and is_settled(invoice, bill.paid_minor),
+        settled=invoice in bill.settled_invoices(),
         lacks_address=is_current and texts is not None and lacks_address(invoice, texts),
         outdated=is_outdated,
         order=bill.order,
         practice=invoice.is_test_mode,
         unreadable=texts is None and not invoice.is_test_mode and today <= kept_until,
+        valid=is_current,
     )

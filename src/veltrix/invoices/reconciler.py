@@ -213,7 +213,7 @@ def _needs_work(bill: Bill) -> bool:
     if bill.parts.is_incomplete:  # a registration is still being created, so the charges are unknown
         return bool(bill.documents) or bill.has_pending_request
     return bill.is_outdated() or (
-        bill.has_pending_request and bool(bill.parts.others) and bill.total_minor > 0
+        bill.has_pending_request and not bill.is_withheld and bool(bill.parts.others) and bill.total_minor > 0
     )
 
 

@@ -96,8 +96,12 @@ def _apply_charges(tickets: dict[int, _Ticket], charges: Sequence[Charge]) -> No
     """Add charges to the tickets, and update the weights of their VAT rates.
 
     A fee at the existing rates leaves the weights alone, because it would only shift rounded cents.
+    Rows that cancel each other out are a correction of the rates.
     """
-    tickets_to_reweight = set()
+    changes = Counter[tuple[int, str, str, Pot]]()
+    for charge in charges:
+        changes[charge.seat, charge.order, charge.category, charge.pot] += charge.amount_minor
+    tickets_to_reweight = {key[0] for key, change_minor in changes.items() if not change_minor}
     for charge in charges:
         ticket = tickets[charge.seat]
         ticket.charged[charge.tax_bp] = ticket.charged.get(charge.tax_bp, 0) + charge.amount_minor

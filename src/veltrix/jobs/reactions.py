@@ -41,6 +41,7 @@ class ReactionName(StrEnum):
     INVITATIONS = "invitations"
     INVOICES = "invoices"
     CANCELLED_EVENTS = "cancelled_events"
+    VAT_CORRECTIONS = "vat_corrections"
     NEW_RULES = "new_rules"
     CODE_REPAIRS = "code_repairs"
 

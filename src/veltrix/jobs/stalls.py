@@ -37,6 +37,7 @@ class WorkKind(StrEnum):
     VISIT = "visit"
     INVOICE = "invoice"
     CANCELLED_EVENT = "cancelled_event"
+    VAT_CORRECTION = "vat_correction"
     INVOICE_DELETION = "invoice_deletion"
     INVITATION = "invitation"
     BOUNCES = "bounces"
@@ -58,6 +59,7 @@ DOCUMENT_KINDS: Final = {
     WorkKind.VISIT: "card_visit",
     WorkKind.INVOICE: "invoice_check",
     WorkKind.CANCELLED_EVENT: "event_settlement",
+    WorkKind.VAT_CORRECTION: "vat_correction",
     WorkKind.INVOICE_DELETION: "invoice_key",
     WorkKind.INVITATION: "invitation-review",
     WorkKind.BOUNCES: "bounce_inbox",

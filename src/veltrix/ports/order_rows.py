@@ -61,6 +61,8 @@ class Label(IntFlag):
     VERIFIED_MAILBOX = auto()
     LARGE_INVOICE = auto()
     """The total of an invoice is high enough to require the buyer's address."""
+    MIXED_MONEY = auto()
+    WITHHELD_INVOICE = auto()
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,7 @@ from typing import Protocol
 from msgspec import UNSET
 
 from veltrix.domain import limits
+from veltrix.domain.accounts.account import Rates
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.ports.queries import Filter
 
@@ -27,6 +28,10 @@ class Pending(StrEnum):
     """The payment deadline has passed with part of the price unpaid, and the tickets are still reserved."""
     REFUND_ELSEWHERE = "refund_elsewhere"
     """Money that was paid outside Veltrix awaits a refund, or a decision about one."""
+    MIXED_MONEY = "mixed_money"
+    """The order holds both test money and real money."""
+    WITHHELD_INVOICE = "withheld_invoice"
+    """A restore may have lost the requested invoice, so no second one was issued."""
     SLOT = "slot"
     """A ticket that is valid only for a time slot has no slot."""
     CANCELLED_DAY = "cancelled_day"
@@ -115,6 +120,8 @@ class Sales(Standing):
 
     returned: int = 0
     amount_minor: int = 0
+    by_rates: tuple[tuple[Rates, int], ...] = ()
+    """The parts of `amount_minor` by the VAT rates at which they were charged."""
 
 
 @dataclass(slots=True)

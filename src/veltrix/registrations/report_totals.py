@@ -15,7 +15,7 @@ A report sums the groups into a `Standing` per answer: how many are seated (`pla
 from __future__ import annotations
 
 import sys
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 from functools import lru_cache
@@ -25,8 +25,9 @@ from zoneinfo import ZoneInfo
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.account import Pot, Rates
 from veltrix.domain.events.programme import row_key_of
+from veltrix.domain.money.vat import charged_rates
 from veltrix.domain.orders.registration import (
     SEATED,
     AddOnStatus,
@@ -84,8 +85,8 @@ class ReportTotals:
     """The counts of one event. To update a registration, subtract its old state and add its new one."""
 
     def __init__(self) -> None:
-        # Maps (quarter hour, ticket type, an add-on's slot row, is admission) to a sales row.
-        self._sales: dict[tuple[int, str, str, bool], list[int]] = {}
+        # Maps (quarter hour, ticket type, an add-on's slot row, is admission, VAT rates) to a sales row.
+        self._sales: dict[tuple[int, str, str, bool, Rates], list[int]] = {}
         self._answers: defaultdict[_AnswerGroup, dict[AnswerPair, int]] = defaultdict(dict)
 
     def add(self, registration: Registration, report_answers: ReportAnswers, times: int = 1) -> None:
@@ -101,7 +102,9 @@ class ReportTotals:
                 continue
             is_admission = item.admits  # whether it admits a person, unlike an add-on
             slot_row = row_key_of(item.slot) if item.slot and item.addon else ""
-            sales_row = self._sales.setdefault((quarter, item.category, slot_row, is_admission), [0] * 5)
+            sales_row = self._sales.setdefault(
+                (quarter, item.category, slot_row, is_admission, charged_rates(registration, item)), [0] * 5
+            )
             sales_row[state] += times
             if state == _SEATED:
                 sales_row[_UNPAID] += times * unpaid
@@ -139,16 +142,16 @@ class ReportTotals:
         sales_by_type = dict[str, Sales]()
         sales_by_day = dict[str, Sales]()
         sales_by_row = dict[str, dict[str, Sales]]()
-        for (quarter, category, slot_row, is_admission), sales_row in sorted(self._sales.items()):
+        for (quarter, category, slot_row, is_admission, rates), sales_row in sorted(self._sales.items()):
             if not any(sales_row):
                 continue
-            _add_sales(sales_by_type.setdefault(category, Sales()), sales_row)
-            _add_sales(sales_by_row.setdefault(category, {}).setdefault(slot_row, Sales()), sales_row)
+            _add_sales(sales_by_type.setdefault(category, Sales()), sales_row, rates)
+            _add_sales(sales_by_row.setdefault(category, {}).setdefault(slot_row, Sales()), sales_row, rates)
             if query.category in (_ANY, category):
                 day = datetime.fromtimestamp(quarter * _QUARTER_HOUR_S, zone).date().isoformat()
                 # In the totals of all types, add-ons contribute their amount but do not count as tickets.
                 counted = sales_row if is_admission or query.category else [0, 0, 0, 0, sales_row[_AMOUNT]]
-                _add_sales(sales_by_day.setdefault(day, Sales()), counted)
+                _add_sales(sales_by_day.setdefault(day, Sales()), counted, rates)
         totals = {False: Standing(), True: Standing()}  # keyed by `per_ticket`
         answers: defaultdict[str, dict[AnswerValue, Standing]] = defaultdict(dict)
         for group, counts in self._answers.items():
@@ -263,9 +266,13 @@ def _test_money_minor(registration: Registration, ticket: Ticket) -> int:
     )
 
 
-def _add_sales(total: Sales, row: list[int]) -> None:
+def _add_sales(total: Sales, row: list[int], rates: Rates) -> None:
     total.places += row[_SEATED]
     total.unpaid += row[_UNPAID]
     total.waiting += row[_WAITING]
     total.returned += row[_CANCELLED]
     total.amount_minor += row[_AMOUNT]
+    if row[_AMOUNT]:
+        amounts = Counter(dict(total.by_rates))
+        amounts[rates] += row[_AMOUNT]
+        total.by_rates = tuple(amounts.items())

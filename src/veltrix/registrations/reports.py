@@ -14,6 +14,7 @@ import msgspec
 
 from veltrix.domain.events.event import Event, EventSpec, Question, QuestionKind, QuestionScope, TicketType
 from veltrix.domain.money.invoicing import part_prices
+from veltrix.domain.money.vat import type_as_sold
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.slot_labels import addon_row_labels
 from veltrix.ports.access import Scope
@@ -135,7 +136,10 @@ class ReportOperations:
             category=ticket_type_filter or None,
             tickets=[
                 _sales_of(
-                    ticket_type, counts.sales.get(ticket_type.key, Sales()), ticket_type.title.best(language)
+                    event,
+                    ticket_type,
+                    counts.sales.get(ticket_type.key, Sales()),
+                    ticket_type.title.best(language),
                 )
                 for ticket_type in event.spec.categories
             ],
@@ -147,7 +151,7 @@ class ReportOperations:
                 _question_totals(question, event, counts, ticket_type_filter, language)
                 for question in event.spec.form.questions
             ],
-            products=_product_sales(event.spec, counts, language),
+            products=_product_sales(event, counts, language),
         )
 
 
@@ -166,8 +170,9 @@ def _tax_of(ticket_type: TicketType, amount_minor: int) -> int:
     return sum(taxes) + included_tax(amount_minor - sum(parts), ticket_type.tax_bp)
 
 
-def _product_sales(spec: EventSpec, counts: Counts, language: str) -> list[TicketSales]:
+def _product_sales(event: Event, counts: Counts, language: str) -> list[TicketSales]:
     """Return a line for each workshop, and one line for all price steps that share a name."""
+    spec = event.spec
     fmt = Formatter(language, spec.starts_ms())
     lines: dict[tuple[str, str], TicketSales] = {}
     for ticket_type in spec.categories:
@@ -176,7 +181,7 @@ def _product_sales(spec: EventSpec, counts: Counts, language: str) -> list[Ticke
             ticket_type.key, {}
         )
         for row, sales in sales_by_row.items():
-            line = _sales_of(ticket_type, sales, row_labels.get(row, ticket_type.title.best(language)))
+            line = _sales_of(event, ticket_type, sales, row_labels.get(row, ticket_type.title.best(language)))
             total = lines.setdefault((_earliest_step(spec, ticket_type), line.label), line)
             for name in _SUMMED_FIELDS if total is not line else ():
                 setattr(total, name, getattr(total, name) + getattr(line, name))
@@ -190,14 +195,14 @@ def _earliest_step(spec: EventSpec, step: TicketType) -> str:
     return step.key
 
 
-def _sales_of(ticket_type: TicketType, sales: Sales, label: str) -> TicketSales:
+def _sales_of(event: Event, ticket_type: TicketType, sales: Sales, label: str) -> TicketSales:
     return TicketSales(
         *_head_counts(sales),
         ticket_type.key,
         label,
         sales.returned,
         sales.amount_minor,
-        _tax_of(ticket_type, sales.amount_minor),
+        sum(_tax_of(type_as_sold(event, ticket_type, rates), minor) for rates, minor in sales.by_rates),
     )
 
 

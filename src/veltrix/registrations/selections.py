@@ -109,6 +109,8 @@ SEARCH_PARAMS: Final = (
         "`transfer`: only overdue bank transfers in their grace period. `shortfall`: only reservations that "
         "are nearly paid, and past their deadline. `refund_elsewhere`: only tickets that were paid "
         "elsewhere, and that you have yet to refund. `slot`: only sold tickets that lack a time slot. "
+        "`mixed_money`: only orders with both test money and real money. `withheld_invoice`: only orders "
+        "whose invoice a restore may have lost. "
         "`cancelled_day`: only sold, unused tickets whose days are all cancelled.",
         {"type": "string", "enum": [pending.value for pending in Pending]},
     ),

@@ -294,6 +294,7 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     answers_kept_days: Annotated[int, _range_of("answers_kept_days")] | None = None
     unpaid_limit: UnpaidLimitIn | UnsetType | None = UNSET
     transfers_in_time: bool | UnsetType = UNSET
+    separate_invoices: bool | UnsetType = UNSET
     transfer_grace_days: Annotated[int, _range_of("transfer_grace_days")] | UnsetType = UNSET
     prorated: bool | UnsetType = UNSET
     hall: str | UnsetType | None = UNSET
@@ -317,6 +318,7 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     draw: DrawIn | UnsetType | None = UNSET
     change_note: Annotated[str, Meta(max_length=limits.CHANGE_NOTE_MAX_CHARS)] | UnsetType = UNSET
     notify: bool | UnsetType = UNSET
+    keep_sold_vat: bool | UnsetType = UNSET
 
 
 class AnnouncedChange(msgspec.Struct):
@@ -523,6 +525,7 @@ class EventOut(msgspec.Struct, kw_only=True):
     programme: list[ProgrammeItemOut]
     series: str | None
     transfers_in_time: bool
+    separate_invoices: bool
     transfer_grace_days: int
     prorated: bool
     choose_spots: bool

@@ -56,7 +56,7 @@ class SeriesUpdateParams(msgspec.Struct, omit_defaults=True):
     only_link: bool | UnsetType = UNSET
     """Whether the join link is the only one of `NOTIFIED_FIELDS` that changes."""
     announcement: dict[str, Any] | UnsetType = UNSET
-    """`change_note` and `notify` of the first patch, which apply to all occurrences."""
+    """`change_note`, `notify` and `keep_sold_vat` of the first patch, which apply to all occurrences."""
     queued: Inclusion | UnsetType = UNSET
     """The organizer's selection, kept only if the job has to wait for earlier updates.
 

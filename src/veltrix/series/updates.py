@@ -272,6 +272,8 @@ class SeriesUpdates:
             params.notify = bool(NOTIFIED_FIELDS & first.fields or first.rescheduling)
             params.by_hand = bool(uncopied_fields)
             params.announcement = first.announcement or UNSET
+        if "categories" in old_values and (await self._event_cache.latest(event)).event.vat.last_change_kept:
+            params.announcement = (params.announcement or {}) | {"keep_sold_vat": True}
         if action is What.CHANGE and NOTIFIED_FIELDS.intersection(first.fields if first else old_values) == {
             "join_url"
         }:

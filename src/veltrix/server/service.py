@@ -138,6 +138,7 @@ class RegistrationService:
             "invoices": features.invoices.keys.work.run(),
             "invoice-reviews": base.billing.reconciler.work.run(),
             "cancelled-events": base.billing.cancelled_events.work.run(),
+            "vat-corrections": base.billing.vat_corrections.work.run(),
             "refund-files": features.bank_refunds.files.work.run(),
             "bounces": features.mails.inboxes.work.run(),
             "audit-log": base.audit_log.run(),

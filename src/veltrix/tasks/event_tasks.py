@@ -91,6 +91,7 @@ class EventTaskFinder:
                 await task_for(TaskKind.APPLICATIONS, Label.APPLIED, starts_ms),
                 await self._overdue_transfers(event, orders),
                 await task_for(TaskKind.SHORTFALLS, Label.SHORTFALL, starts_ms),
+                await task_for(TaskKind.MIXED_MONEY, Label.MIXED_MONEY, starts_ms),
                 Task(TaskKind.SUSPICIOUS, event.id, sum(group.seats for group in unpaid.suspicious)),
             ]
         if event.status in UPCOMING and event.spec.form.file_keys:
@@ -195,6 +196,9 @@ class EventTaskFinder:
             )
             yield Task(TaskKind.INVOICES_LOST, count=int(restore.invoices_lost), values=backup_time_and_zone)
             yield Task(TaskKind.UNCONFIRMED_REFUNDS, event.id, restore.unconfirmed_refunds)
+            if restore.invoices_lost:
+                withheld = await (await self.orders.of_event(event.id)).ids(Label.WITHHELD_INVOICE)
+                yield Task.from_cases(TaskKind.WITHHELD_INVOICES, event.id, withheld)
 
     async def _needs_statement(self, event: Event, expiries_ms: Sequence[int]) -> bool:
         """Return whether a bank statement should be imported, because an unpaid order expires soon and its

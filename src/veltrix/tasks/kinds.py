@@ -159,6 +159,8 @@ class TaskKind(StrEnum):
     SHORTFALLS = "shortfalls", TaskSpec("/people?pending=shortfall")
     # Orders that were paid outside Veltrix need a refund.
     REFUNDS_ELSEWHERE = "refunds_elsewhere", TaskSpec("/people?pending=refund_elsewhere")
+    # Orders were paid partly with a test card, and partly with real money.
+    MIXED_MONEY = "mixed_money", TaskSpec("/people?pending=mixed_money")
     # Bank transfers arrived without a payment reference.
     NO_REFERENCE = "no_reference", TaskSpec("/payments")
     UNCLEAR_PAYMENTS = "unclear_payments", TaskSpec("/payments")
@@ -190,6 +192,7 @@ class TaskKind(StrEnum):
     PAUSED_DRAW = "paused_draw", TaskSpec(RESTORE_PAGE, urgent=True)
     STATEMENTS_DUE = "statements_due", TaskSpec("/payments/files", urgent=True, detail=_backup_time)
     INVOICES_LOST = "invoices_lost", TaskSpec("/console/finances", detail=_backup_time)
+    WITHHELD_INVOICES = "withheld_invoices", TaskSpec("/people?pending=withheld_invoice")
     UNCONFIRMED_REFUNDS = "unconfirmed_refunds", TaskSpec("/payments/refunds", urgent=True)
 
 

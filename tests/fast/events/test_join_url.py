@@ -282,3 +282,4 @@ async def test_new_webinar_defaults_to_a_large_capacity_and_one_registration_per
         (event,) = (await platform.organizer.get("/v1/events")).json()["items"]
         assert event["pools"][0]["capacity"] == 10_000
         assert event["one_per_email"] and event["one_application"] and event["hides_details"]
+        assert event["separate_invoices"]

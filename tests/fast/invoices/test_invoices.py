@@ -629,11 +629,11 @@ async def test_invoice_in_test_mode_is_a_marked_sample_and_uses_no_number(reques
         assert (invoice["id"], invoice["practice"]) == (1, False)
 
 
-async def test_invoiced_order_is_not_offered_online_payment_in_test_mode():
+async def test_order_by_bank_transfer_is_not_offered_online_payment_in_test_mode():
     async with invoicing_platform(payment={"online": {}, "transfer": BANK}) as (platform, event):
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         created = (await platform.register(event, order_body("Ada") | {"payment": "transfer"})).json()
-        assert "Pay online" in (await platform.public.get(f"/r/{created['link']}")).text
+        assert "Pay online" not in (await platform.public.get(f"/r/{created['link']}")).text
         await request_invoice(platform, created["link"])
         page = (await platform.public.get(f"/r/{created['link']}")).text
         assert "Please transfer" in page
@@ -1010,8 +1010,8 @@ async def test_events_with_similar_long_slugs_get_distinct_prefixes(monkeypatch)
         assert prefix == f"{event[-19:].upper()}-"
 
 
-async def test_only_the_organizer_can_reissue_an_invoice_with_a_new_tax_rate():
-    async with invoicing_platform() as (platform, event):
+async def test_under_rules_13_only_the_organizer_reissues_an_invoice_with_a_new_tax_rate():
+    async with invoicing_platform(rules_version=13) as (platform, event):
         created = (await platform.register(event, order_body("Ada"))).json()
         link = created["link"]
         registration = created["registration"]["id"]

@@ -69,6 +69,7 @@ from veltrix.domain.events.event import (
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
+from veltrix.domain.money.vat import history_after
 from veltrix.domain.orders.registration import MoneySource, PaymentMethod, Registration
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.qr_codes import qr_code
@@ -579,6 +580,17 @@ async def test_custom_template_gets_full_ticket_tax_and_payment_details(mailer):
     )
     assert all("50%" in part and "instead of €49.00, incl. 19% VAT" in part for part in visible_texts(mail))
     assert "50%" not in (await mailer.mails())["Ada"].text
+
+
+async def test_a_mail_names_the_vat_that_a_sold_ticket_has_kept(mailer):
+    await mailer.notifications.submit(AdoptRules(NEWEST_RULES))
+    order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
+    event = await mailer.notifications.view(mailer.event)
+    spec = replace(event.spec, categories=tuple(replace(kind, tax_bp=700) for kind in event.spec.categories))
+    event = replace(event, spec=spec, vat=history_after(event, spec, 1, keeps_sold=True))
+    custom = CustomText(Draft("held", "en", "{{ title }}", "{{ seats }}"))
+    renderer = Renderer(SENDER, SIGNER, TEXTS, SimpleNamespace(find=lambda *_: custom))
+    assert "19% VAT" in render_notice(notice_data(NoticeKind.HELD, about=order, of=event), renderer).text
 
 
 async def test_confirmation_is_short_with_one_button_before_the_codes(mailer):

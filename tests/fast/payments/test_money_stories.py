@@ -21,6 +21,7 @@ from tests.support.money_stories.story import (
     DAYS_EVERY,
     FIRST_VENUE_SEED,
     IMPORT_EVERY,
+    INVOICE_SEEDS,
     PARTIAL_REFUNDS_EVERY,
     play,
 )
@@ -74,6 +75,7 @@ def test_laws_hold_without_the_feed_and_with_restarts(fault, full):
         *ADMISSION_SEEDS,
         *range(FIRST_VENUE_SEED, FIRST_VENUE_SEED + 10),
         *BOOKS_SEEDS[:6],
+        *INVOICE_SEEDS[:6],
         *BOX_OFFICE_SEEDS[:5],
         *range(IMPORT_EVERY, 6 * IMPORT_EVERY, IMPORT_EVERY),
         *range(PARTIAL_REFUNDS_EVERY, 4 * PARTIAL_REFUNDS_EVERY, PARTIAL_REFUNDS_EVERY),

@@ -62,6 +62,7 @@ OTHER_EVENT_SETTINGS = {
     "concern personal data": "attendee_names answers_kept_days",
     "announce a change": "change_note notify full_refund_until",
     "set how long places are held": "holds approval_days transfers_in_time transfer_grace_days",
+    "concern the books": "keep_sold_vat separate_invoices",
     "apply after the sale": "returning returning_until check_in_lists",
     "compare several orders, and a cell has one": "one_per_email one_application unpaid_limit",
     "generate access codes": "code_batches",
@@ -103,6 +104,7 @@ def test_every_setting_has_a_sample_for_the_origins():
     assert set(EventIn.__struct_fields__).difference(*events) == {
         "slug",
         "change_note",
+        "keep_sold_vat",
         "notify",
         "full_refund_until",
     }

@@ -138,6 +138,24 @@ def _named_recipient(snapshot: Snapshot, failed_refund: Json) -> Person | None:
     return snapshot.world.find_person(name) if name else None
 
 
+def settled_invoices_stay_valid(before: Snapshot, after: Snapshot) -> Violations:
+    """With separate invoices, an addition cancels no invoice that was paid, unless it uses up a credit."""
+    for number, document in before.invoices.items():
+        has_credit = before.charged(document["order"], "undecided")
+        if document["settled"] and not has_credit and not after.invoices[number]["valid"]:
+            yield Violation(Law.INVOICES, "an addition cancels a paid invoice", number)
+
+
+def _rates_equal_the_journals(snapshot: Snapshot, books: Iterable[Books]) -> Violations:
+    excess_by_rate = Counter[int]()
+    for rate in (rate for month in books for rate in month.job.get("taxes_together", ())):
+        excess_by_rate[round(rate["tax_percent"] * 100)] += rate["total_minor"]
+    for row in (row for row in snapshot.journal if row["charge"]):
+        excess_by_rate[row["charge"]["tax_bp"]] -= row["amount_minor"]
+    if any(excess > 0 for excess in excess_by_rate.values()):
+        yield Violation(Law.SALES, "the books have other VAT rates than the journal", str(excess_by_rate))
+
+
 def invoices_equal_charges(player: Player) -> Violations:
     snapshot = player.snapshot
     totals = Counter[str]()
@@ -149,6 +167,11 @@ def invoices_equal_charges(player: Player) -> Violations:
             detail = f"{number} of {buyer}'s order is addressed to {recipient}"
             yield Violation(Law.INVOICES, "an invoice is not addressed to the buyer", detail)
     for order, invoiced in totals.items():
+        valid = [item for item in snapshot.invoices.values() if item["order"] == order and item["valid"]]
+        if sum(map(signed_total, valid)) != invoiced or (
+            len(valid) > 1 and not player.setup.separate_invoices
+        ):
+            yield Violation(Law.INVOICES, "the wrong invoices are valid", str(valid))
         if invoiced != (charged := snapshot.charged(order, "price", "fee", "undecided")):
             symptom = f"{'more' if invoiced > charged else 'less'} is invoiced than charged"
             detail = (
@@ -486,6 +509,8 @@ async def sales_equal_money_kept(player: Player) -> AsyncIterator[Violation]:
     if sum(sales.values()) != kept:
         symptom = "sales are too low" if sum(sales.values()) < kept else "sales are too high"
         yield Violation(Law.SALES, symptom, f"{kept} was kept; the sales are {sales}")
+    for violation in _rates_equal_the_journals(player.snapshot, books.values()):
+        yield violation
     for month, month_books in books.items():
         listed = sum(round(row[-1] * 100) for row in month_books.sheet("Sales without an invoice"))
         if listed != sum(rate["total_minor"] for rate in month_books.job.get("taxes_uninvoiced", ())):

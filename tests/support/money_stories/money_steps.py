@@ -467,6 +467,14 @@ async def claim_refund(player: Player, choose: Chooser):
     await player.attempt(actor.person, f"/r/{actor.ref}/money-back")
 
 
+async def change_vat(player: Player, choose: Chooser):
+    event, percent, keeps_sold = choose(player.events), choose([5, 7, 19]), choose.one_in(2)
+    path = f"/v1/events/{event.id}"
+    categories = [category | {"tax_percent": percent} for category in (await player.read(path))["categories"]]
+    player.narrate(f"The VAT of {event} becomes {percent} %{' for later sales' * keeps_sold}.")
+    await player.attempt(None, path, {"categories": categories, "keep_sold_vat": keeps_sold}, "PATCH")
+
+
 async def ask_for_invoice(player: Player, choose: Chooser):
     include_free_orders = choose.one_in(10)
     holders = [

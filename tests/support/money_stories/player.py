@@ -78,6 +78,7 @@ class Setup:
     """Empty, or one of `ADMISSIONS`. Each also enables quantity discounts, prorating and grace periods."""
     venue: tuple[str, ...] = ()
     """A subset of `VENUE_FEATURES`."""
+    separate_invoices: bool = False
 
     def __str__(self) -> str:
         return (
@@ -85,6 +86,7 @@ class Setup:
             f"{self.transfer_days} days for bank transfers"
             f"{f', admission: {self.admission}' * bool(self.admission)}"
             f"{''.join(f', {feature}' for feature in self.venue)}"
+            f"{', separate invoices' * self.separate_invoices}"
         )
 
 
@@ -377,6 +379,7 @@ class Player:
             "access_codes": [{"code": DISCOUNT_CODE, "discount": {"percent": 17}}],
             "payment": {"online": {"minutes": 600}, "at_door": True, "transfer": account},
             "passing_on": True,
+            "separate_invoices": self.setup.separate_invoices,
             "returning": self.setup.terms != "not returnable",
             "refund_steps": [{"hours": REFUND_HOURS, "percent": percent}] if percent else [],
         } | self._admission_settings()

@@ -103,6 +103,15 @@ BOX_OFFICE_WEIGHTS: dict[Action, float] = {
 }
 BOX_OFFICE_SEEDS = range(209, sys.maxsize, 22)
 """These stories also sell and refund tickets at the door."""
+INVOICE_WEIGHTS: dict[Action, float] = {
+    money_steps.change_vat: 15,
+    money_steps.ask_for_invoice: 10,
+    money_steps.pay_online: 30,
+    ticket_steps.add_meal: 25,
+    ticket_steps.add_ticket: 10,
+}
+INVOICE_SEEDS = range(5000, sys.maxsize, 3)
+"""These stories add to invoiced orders, and change VAT rates."""
 IMPORT_EVERY = 27
 """Every nth story begins with an import instead of an order."""
 DAYS_WEIGHTS: dict[Action, float] = {money_steps.cancel_day: 15}
@@ -170,6 +179,7 @@ ACTIONS = {
         *DAYS_WEIGHTS,
         *ADMISSION_WEIGHTS,
         *BOOKS_WEIGHTS,
+        *INVOICE_WEIGHTS,
         *BOX_OFFICE_WEIGHTS,
         *VENUE_WEIGHTS,
         ticket_steps.move_in,
@@ -206,7 +216,7 @@ class Story:
 
 
 def setup_of(seed: int) -> Setup:
-    setup = _setup_without_venue(seed)
+    setup = replace(_setup_without_venue(seed), separate_invoices=seed % 2 == 1)
     random = Random(f"venue {seed}")
     if seed < FIRST_VENUE_SEED:
         return setup
@@ -278,6 +288,7 @@ def _random_steps(random: Random, story: Story) -> Iterator[tuple[Action, Choose
     weights |= PARTIAL_REFUND_WEIGHTS if story.seed % PARTIAL_REFUNDS_EVERY == 0 else {}
     weights |= ADMISSION_WEIGHTS if story.setup.admission else {}
     weights |= LATE_PAYER_WEIGHTS if story.setup.admission and story.seed % 11 == 6 else {}
+    weights |= INVOICE_WEIGHTS if story.seed in INVOICE_SEEDS else {}
     weights |= BOOKS_WEIGHTS if story.seed in BOOKS_SEEDS else {}
     weights |= (
         BOX_OFFICE_WEIGHTS if story.seed in BOX_OFFICE_SEEDS or "box office" in story.setup.venue else {}
@@ -287,6 +298,8 @@ def _random_steps(random: Random, story: Story) -> Iterator[tuple[Action, Choose
         yield ticket_steps.move_in, Chooser(random)
     yield venue_steps.order_with_limited_code, Chooser(random)
     yield admission_steps.order_party if story.setup.admission else ticket_steps.order, Chooser(random)
+    for action in (money_steps.ask_for_invoice, money_steps.pay_online) * (story.seed in INVOICE_SEEDS):
+        yield action, Chooser(random)
     for action in random.choices(list(weights), list(weights.values()), k=STEP_ATTEMPTS_MAX):
         if len(story.steps) < length:
             yield action, Chooser(random)
@@ -308,6 +321,8 @@ async def _play_step(player: Player, story: Story, action: Action, choose: Choos
     if player.snapshot is before:  # otherwise the step has ended by observing
         await player.refresh_snapshot()
     story.violations = [*violations, *await _check(player)]
+    if action in (ticket_steps.add_meal, money_steps.buy_parking) and story.setup.separate_invoices:
+        story.violations += laws.settled_invoices_stay_valid(before, player.snapshot)
 
 
 async def _books_violations(transport: Transport) -> list[Violation]:

@@ -30,7 +30,7 @@ from tests.support.slots import DAY_TICKETS, EVENING, EXAM, programme_item
 from tests.support.tasks.organization import advance_to_task_review, tasks_of_kind
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
-from veltrix.domain.commands import CancelDay
+from veltrix.domain.commands import CancelDay, RecordPayment
 from veltrix.jobs.runner import Job
 from veltrix.notification.retry import requeue_result
 from veltrix.ports.documents import Document
@@ -558,6 +558,26 @@ async def test_account(shop):
     await shop.connect("rk_test_1")
     yield
     await _send(shop, "DELETE", "/v1/payment-account")
+
+
+async def mixed_money(shop):
+    await shop.connect("rk_test_1")
+    ada = await shop.buy("Ada")
+    await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=2500, source="transfer")
+    yield
+    await shop.refund(ada, 2500)
+
+
+async def withheld_invoices(shop):
+    await _send(shop, "PUT", "/v1/invoice-details", SELLER)
+    response = await shop.platform.register(shop.event, order_body("Ada", invoice={}))
+    ada = await shop.platform.ledger.registration(response.json()["registration"]["id"])
+    await take_precautions(shop.platform)
+    base = shop.platform.service.foundation
+    payment = RecordPayment(ada.id, ada.person, 2500, recovered=True)
+    assert await base.system_commands.submit_one(await base.event_cache.find(shop.event), payment)
+    yield
+    await shop.post(f"/v1/registrations/{ada.id}/invoices")
 
 
 async def restored(shop):

@@ -38,6 +38,7 @@ _NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "move_draw",
     "move_event",
     "move_slots",
+    "change_vat",
 )
 """The confirmations that are not styled as dangerous, by their key in the translations (`questions`)."""
 

@@ -312,7 +312,11 @@ async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fiel
     base_defaults = dict[str, Any](unpaid_limit=_unpaid_limit(body, fields))
     if _kind_of(fields) == ONE_EVENT:
         base_defaults["days"] = split_into_days(body["starts_at"], body["ends_at"])
-    for defaults in (base_defaults | _NEWEST_DEFAULTS, base_defaults):
+    for defaults in (
+        base_defaults | _NEWEST_DEFAULTS | {"separate_invoices": True},
+        base_defaults | _NEWEST_DEFAULTS,
+        base_defaults,
+    ):
         try:
             return await create(visitor, body | defaults, key)
         except Problem as problem:

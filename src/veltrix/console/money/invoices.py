@@ -71,7 +71,7 @@ class InvoicePages:
 async def _invoice_dialog(
     visitor: Visitor, fields: Fields | None, problem: Problem | None = None
 ) -> HttpResponse:
-    """Render the invoice form, by default prefilled with the buyer of the order's last invoice."""
+    """Render the invoice form, by default prefilled with the buyer of the last or requested invoice."""
     event = await read_event(visitor)
     view = await visitor.api.read(RegistrationView, _registration_path(visitor))
     if view.registration.event != event.id or view.contact is None:
@@ -80,7 +80,7 @@ async def _invoice_dialog(
     order = visitor.query.get("order") or invoices.order
     buyers = [document.buyer for document in invoices.items if document.order == order]
     if fields is None:
-        fields = msgspec.to_builtins(buyers[-1]) if buyers and buyers[-1] else {}
+        fields = msgspec.to_builtins((buyers[-1] if buyers else invoices.requested_buyer) or {})
     return visitor.page(
         "write_invoice.html",
         problem,

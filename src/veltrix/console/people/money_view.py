@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 
 from veltrix.console.common.disputes import describe_dispute
 from veltrix.console.common.failed_refunds import describe_refund_failure
@@ -117,7 +118,9 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
     voided = {(document.about, document.total_minor) for document in documents if document.cancels}
     # Each successive holder of a ticket is billed under a separate `order` id. `invoices.order` is the id for
     # which a new document would be issued.
-    latest_by_buyer = {document.order: document for document in documents}
+    latest_by_buyer = {
+        document.order: document for document in sorted(documents, key=attrgetter("valid", "lacks_address"))
+    }
     rows = []
     for document in documents:
         badge = Badge(words["settled"], "good") if document.settled else None

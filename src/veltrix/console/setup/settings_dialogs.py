@@ -78,6 +78,7 @@ SETTINGS_DIALOGS: Final[Mapping[str, SettingsDialog]] = {
     # Details of payment by bank transfer.
     "transfer": SettingsDialog("transfers_in_time|transfer_grace_days|ends_days|bic", _ADVANCED_PAGE),
     "prorated": SettingsDialog("prorated"),
+    "additions": SettingsDialog("separate_invoices", _ADVANCED_PAGE),
     "cash": SettingsDialog("cash_at_door", _ADVANCED_PAGE),
     # How many unpaid tickets one IP network or e-mail address may reserve.
     "unpaid": SettingsDialog("limits_unpaid|network_percent|mailbox_seats", _ADVANCED_PAGE),

@@ -107,6 +107,9 @@ class SettingsSummary:
                 yield self._dialog_row("transfer", say("transfers", until=until))
             yield self._dialog_row("cash", say("cash" if payment.cash_at_door else "no_cash"))
             yield self._dialog_row("unpaid", self._describe_unpaid_limit())
+            yield self._dialog_row(
+                "additions", say("separate_invoices" if event.separate_invoices else "one_invoice")
+            )
         yield self._dialog_row("retention", self._describe_retention())
 
     def stop_links(self) -> list[Link]:

@@ -39,6 +39,7 @@ from veltrix.console.tickets.row_actions import (
     with_open_row,
     with_option,
 )
+from veltrix.console.tickets.vat import ask_about_sold, sold_vat_choice
 from veltrix.console.tickets.view import TicketsView, link_with_code
 from veltrix.domain import limits
 from veltrix.domain.rules_versions import Since
@@ -112,10 +113,14 @@ class TicketPages:
                     confirmation := await _confirmation(visitor, event, submitted, patch, sales)
                 ):
                     return confirmation
-                path = f"/v1/events/{event.id}"
+                if patch.is_fully_parsed and (
+                    question := await ask_about_sold(visitor, event, submitted, patch.body)
+                ):
+                    return question
+                path, body = f"/v1/events/{event.id}", patch.body | sold_vat_choice(submitted)
                 # Each attempt may send a different patch, so it needs its own idempotency key.
                 await visitor.api.patch(
-                    path, patch.body, key=idempotency_key + "+" * attempt, version=event.version
+                    path, body, key=idempotency_key + "+" * attempt, version=event.version
                 )
             except Problem as problem:
                 if problem.code in VERSION_CONFLICT_CODES and patch.body:

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from veltrix.console.common.confirmation import ask_confirmation
 from veltrix.console.common.events import read_event, text_of
 from veltrix.console.common.invoice_details import (
     invoice_details,
@@ -17,10 +18,11 @@ from veltrix.console.common.invoice_details import (
     save_exemption_reason,
 )
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.common.ticket_types import types_with_other_vat, vat_rate
+from veltrix.console.common.ticket_types import ticket_types, types_with_other_vat, vat_rate
 from veltrix.console.tickets.form_values import Row, percent_text
 from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.ports.access import Scope
+from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpResponse
@@ -47,16 +49,65 @@ class VatPages:
         if error_field == "exempt" and not fields.get(error_field, "").strip():
             faults = {error_field: visitor.text["faulty"]["needed"]}
             return await _page(visitor, event, fields, invalid_body(), faults)
-        type_bodies = ticket_types_with_vat(event, rate)
+        patch = {"categories": ticket_types_with_vat(event, rate)} | sold_vat_choice(fields)
         try:
             if details and error_field == "exempt":
                 await save_exemption_reason(visitor, details, fields["exempt"])
             path, key = f"/v1/events/{event.id}", fields.get("key", "")
-            await visitor.api.patch(path, {"categories": type_bodies}, key=key, version=event.version)
+            await visitor.api.patch(path, patch, key=key, version=event.version)
         except Problem as problem:
             faults = {error_field: next(iter(visitor.faults(problem).values()), "")}
             return await _page(visitor, event, fields, problem, faults)
         return visitor.redirect(_return_url(visitor, event), "saved")
+
+
+async def ask_about_sold(
+    visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any]
+) -> HttpResponse | None:
+    """Ask whether sold tickets change too, if the patch gives their types other VAT rates."""
+    stored = {body["key"]: body for body in msgspec.to_builtins(event.categories)}
+    changed = {
+        body["key"]
+        for body in patch.get("categories", ())
+        if body["key"] in stored and _changes_vat(stored[body["key"]], body)
+    }
+    if "change_vat" in fields.get("sure", "") or not (
+        options := await _sold_options(visitor, event, changed)
+    ):
+        return None
+    return ask_confirmation(
+        visitor, event, fields, "change_vat", people=0, choice="keep_sold_vat", options=options
+    )
+
+
+async def _sold_options(visitor: Visitor, event: EventOut, type_keys: set[str]) -> list[tuple[str, str]]:
+    """Return the values and labels for `keep_sold_vat`, if paid tickets of these types were sold."""
+    paid_keys = type_keys.intersection(
+        key for ticket in ticket_types(event) if ticket.may_cost for key in ticket.keys
+    )
+    if not paid_keys:
+        return []
+    totals = (await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")).tickets
+    sold = sum(total.taken for total in totals if total.category in paid_keys)
+    words = visitor.text["questions"]["choices"]
+    if event.series and event.status != "draft":  # the change may reach other dates, and passes
+        return [("", words["correct_all_vat"]), ("1", words["keep_sold_vat"])]
+    return [("", words["correct_vat"].format(count=sold)), ("1", words["keep_sold_vat"])] if sold else []
+
+
+def sold_vat_choice(fields: Fields) -> dict[str, Any]:
+    """Return the choice for sold tickets as a part of the patch."""
+    return {"keep_sold_vat": True} if fields.get("keep_sold_vat") else {}
+
+
+def _changes_vat(old: dict[str, Any], new: dict[str, Any]) -> bool:
+    """Whether a ticket type gets other rates, or divides the same price differently among them."""
+    has_same_price = old["price"] == new["price"]
+    old_parts, new_parts = (
+        [(part["tax_percent"], has_same_price and part["amount_minor"]) for part in body["tax_parts"]]
+        for body in (old, new)
+    )
+    return (old["tax_percent"], old_parts) != (new["tax_percent"], new_parts)
 
 
 def ticket_types_with_vat(event: EventOut, rate: float | ParseFailure) -> list[dict[str, Any]]:
@@ -93,6 +144,7 @@ async def _page(
         fields=fields,
         faults=faults or {},
         own_rates=[text_of(ticket.last.title, visitor) for ticket in types_with_other_vat(event)],
+        sold_options=await _sold_options(visitor, event, {category.key for category in event.categories}),
         asks_reason=lacks_exemption_reason(visitor, await invoice_details(visitor)),
         tax_hint=await receipts_hint(visitor),
     )

@@ -205,6 +205,13 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     disputes: tuple[Dispute, ...] = ()
     test_payments: tuple[str, ...] = ()
     """The ids of payments made with a provider's test key."""
+    separates_test_money: bool = False
+    """Whether test payments never stand in for real money in a refund."""
+
+    @property
+    def has_mixed_money(self) -> bool:
+        """Whether the account holds both test money and real money."""
+        return {funds.payment in self.test_payments for funds in self.funds} == {True, False}
 
     def without_test_payments(self) -> Account:
         """Return the account for books and invoices, without test payments and the charges they cover."""

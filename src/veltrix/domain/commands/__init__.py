@@ -94,6 +94,8 @@ class ChangeEvent:
     note: str | UnsetType = UNSET
     silent: bool | UnsetType = UNSET
     rescheduling: Rescheduling | UnsetType = UNSET
+    keep_sold_vat: bool | UnsetType = UNSET
+    """Whether new VAT rates apply only to later sales."""
 
 
 @dataclass(frozen=True, slots=True)

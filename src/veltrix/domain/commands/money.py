@@ -67,6 +67,8 @@ class RecordPayment:
     """The id of the door staff's device that took the payment."""
     test: bool | UnsetType = UNSET
     """Whether a real payment provider took the payment, but with a test key."""
+    recovered: bool | UnsetType = UNSET
+    """Whether a restore had lost the payment, and perhaps its invoice."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,7 +176,7 @@ class RecordDispute:
 
 @dataclass(frozen=True, slots=True)
 class SettleAccount:
-    """Remove the unpaid charges of a registration whose event was cancelled."""
+    """Update a registration's charges after its event was cancelled, or its VAT was corrected."""
 
     registration: str
     test_payment: str | UnsetType = UNSET
@@ -255,3 +257,5 @@ class IssueInvoice:
     order: str | UnsetType = UNSET
     others_due_ms: int | UnsetType = UNSET
     """The time until which the other registrations are held."""
+    others_paid_by_ticket: tuple[tuple[int, int], ...] | UnsetType = UNSET
+    """`others_paid_minor` by ticket number, if the event has separate invoices."""

@@ -350,6 +350,8 @@ class EventSpec:
     """Buyers may choose and change their seats."""
     postponed_ms: int | None = field(default=None, metadata=ADDED_LATER)
     """When the event was postponed without a new date. Its times remain as the base of the next move."""
+    separate_invoices: bool = setting(False, since=14)
+    """Whether an addition to a paid invoice gets an invoice of its own."""
 
     @property
     def has_unique_contacts(self) -> bool:
@@ -689,6 +691,18 @@ class Moves:
 
 
 @dataclass(frozen=True, slots=True)
+class VatHistory:
+    """How changes of VAT apply to sold tickets (`money/vat.py`)."""
+
+    kept: tuple[TicketType, ...] = ()
+    """Earlier versions of ticket types whose sales keep their VAT, the oldest first."""
+    corrected: tuple[str, ...] = ()
+    """The keys of the ticket types whose VAT was also changed for sold tickets."""
+    changed_ms: int = 0
+    last_change_kept: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Event:
     """An event as a draft or published; `version` counts its changes, from 1.
 
@@ -709,6 +723,7 @@ class Event:
     changes: tuple[Change, ...] = field(default=(), metadata=ADDED_LATER)
     """The last announced change of the time, of the place and of each day, the oldest first."""
     moves: Moves = field(default=Moves(), metadata=ADDED_LATER)
+    vat: VatHistory = field(default=VatHistory(), metadata=ADDED_LATER)
 
     def public_view(self) -> Event:
         """Return the event without the details reserved for invitees.

@@ -345,6 +345,7 @@ def _refund_online_first(books: Bookkeeper) -> None:
             for position, amount_minor in reversed(books.funds.items())
             if position.pot in (Pot.PRICE, Pot.FEE)
             and books.is_online(position)
+            and not books.is_test_money(position)
             and position.payment not in failed_payment_ids
             and books.payments[position.payment].payer == books.payments[offline_position.payment].payer
         ]

@@ -83,6 +83,7 @@ class Bookkeeper:
         self.rebooked = account.rebooked
         self.origin = account.origin
         self.test_payments = account.test_payments
+        self._separates_test_money = account.separates_test_money
         self.lapsed = {
             Claim(price.seat, price.order, Pot.PRICE): price.amount_minor for price in account.lapsed
         }
@@ -109,6 +110,7 @@ class Bookkeeper:
             # The ids of the test-mode payments that remain. Most accounts have none, and skip the search.
             self.test_payments
             and tuple(payment for payment in self.payments if payment in self.test_payments),
+            self._separates_test_money,
         )
 
     def charge(self, claim: Claim, amount_minor: int) -> None:
@@ -152,6 +154,9 @@ class Bookkeeper:
     def is_online(self, position: Position) -> bool:
         return self.payments[position.payment].source is MoneySource.PROVIDER
 
+    def is_test_money(self, position: Position) -> bool:
+        return self._separates_test_money and position.payment in self.test_payments
+
     def receive(self, payment: ReceivedPayment) -> None:
         """Add money that arrives. Several shares of one payment may arrive one after the other."""
         known = self.payments.get(payment.id) or replace(payment, arrived_minor=0)
@@ -161,12 +166,12 @@ class Bookkeeper:
     def refundable(self, preferred: Collection[str] = ()) -> list[Position]:
         """Return the refundable positions in the order in which a refund uses them.
 
-        The `preferred` payment ids come first, then positions are sorted by pot. Within a pot, money that a
-        provider will refund automatically comes last, and otherwise the newest payment comes first.
+        The `preferred` payment ids come first, then positions are sorted by pot. Within a pot, test money and
+        money that a provider will refund automatically come last. Otherwise the newest payment comes first.
         """
         arrival_index = {payment: index for index, payment in enumerate(self.payments)}
 
-        def rank(position: Position) -> tuple[bool, int, bool, int]:
+        def rank(position: Position) -> tuple[bool, int, bool, bool, int]:
             is_refunded_automatically = (
                 position.pot is Pot.OWED and self.is_online(position) and not position.refund
             )
@@ -174,6 +179,7 @@ class Bookkeeper:
             return (
                 position.payment not in preferred,
                 pot_rank,
+                self.is_test_money(position),
                 is_refunded_automatically,
                 -arrival_index[position.payment],
             )

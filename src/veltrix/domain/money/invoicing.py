@@ -36,6 +36,31 @@ class InvoiceCharges(NamedTuple):
 
     lines: tuple[InvoiceLine, ...] = ()
     paid_minor: int = 0
+    paid_by_ticket: tuple[tuple[int, int], ...] = ()
+    """The parts of `paid_minor`, each as a ticket number and an amount."""
+
+    def plus(self, other: InvoiceCharges) -> InvoiceCharges:
+        return InvoiceCharges(
+            self.lines + other.lines,
+            self.paid_minor + other.paid_minor,
+            self.paid_by_ticket + other.paid_by_ticket,
+        )
+
+    def without(self, numbers: Collection[int]) -> InvoiceCharges:
+        """Return the charges for all tickets but these."""
+        return InvoiceCharges(
+            without_tickets(self.lines, numbers),
+            self.paid_minor - sum(minor for number, minor in self.paid_by_ticket if number in numbers),
+            tuple((number, minor) for number, minor in self.paid_by_ticket if number not in numbers),
+        )
+
+    def paid_for(self, invoice: Invoice, open_invoices: Iterable[Invoice]) -> int:
+        """Return the money that pays for one of the order's open invoices."""
+        return self.without(tickets_on(other for other in open_invoices if other != invoice)).paid_minor
+
+
+def tickets_on(invoices: Iterable[Invoice]) -> set[int]:
+    return {number for invoice in invoices for line in invoice.lines for number in line.seats}
 
 
 def tax_in(gross_minor: int, tax_bp: int) -> int:
@@ -161,14 +186,16 @@ def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
 
 
 def amounts_of(
-    lines: Iterable[InvoiceLine], events: Mapping[int, str] | None = None
-) -> Counter[tuple[str, str]]:
+    lines: Iterable[InvoiceLine], events: Mapping[int, str] | None = None, by_rate: Collection[str] = ()
+) -> Counter[tuple[str, int, str]]:
     """Return the totals by event and ticket type. An invoice stays correct while these are unchanged.
 
-    `events` maps ticket numbers to events, for lines that name no event.
+    `events` maps ticket numbers to events, for lines that name no event. The ticket types in `by_rate` have
+    a total for each VAT rate.
     """
-    amounts = Counter[tuple[str, str]]()
+    amounts = Counter[tuple[str, int, str]]()
     for line in lines:
+        tax_bp = line.tax_bp if line.category in by_rate else 0
         for number in line.seats:
-            amounts[line.event or (events or {}).get(number, ""), line.category] += line.price_minor
+            amounts[line.event or (events or {}).get(number, ""), tax_bp, line.category] += line.price_minor
     return +amounts

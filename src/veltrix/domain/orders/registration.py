@@ -354,6 +354,8 @@ class Invoice:
     range: str | UnsetType = UNSET
     refunded_dates: tuple[str, ...] | UnsetType = UNSET
     """The dates of the cancelled days whose share was taken off its prices."""
+    separate: bool | UnsetType = UNSET
+    """Whether other invoices of the order stay valid beside this document."""
 
     @property
     def is_test_mode(self) -> bool:
@@ -388,6 +390,8 @@ class InvoiceWish:
     box: EncryptedPayload
     receipt: bool | UnsetType = UNSET
     together: bool | UnsetType = UNSET
+    withheld: bool | UnsetType = UNSET
+    """A restore may have lost the invoice, so it is issued only on a new request."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,10 +15,11 @@ from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Account, Pot, RefundStatus, TicketCharge
 from veltrix.domain.accounts.amounts import split_proportionally
-from veltrix.domain.events.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.allocation import is_charged, settle
-from veltrix.domain.money.invoicing import InvoiceCharges, part_prices
+from veltrix.domain.money.invoicing import InvoiceCharges, part_prices, spans_other_registrations
 from veltrix.domain.money.orders import order_of_holder
+from veltrix.domain.money.vat import type_as_sold
 from veltrix.domain.orders.registration import Invoice, InvoiceLine, Registration
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, order_of_invoice
 
@@ -41,10 +42,25 @@ def order_awaiting_invoice(registration: Registration) -> str | None:
     return None if registration.invoice_wish is UNSET else order_of_holder(registration, holder=1)
 
 
+def open_invoices(registration: Registration, order: str) -> list[Invoice]:
+    """Return the order's invoices that are neither cancelled nor replaced, the oldest first."""
+    invoices: list[Invoice] = []
+    for document in invoices_of(registration, order):
+        invoices = [invoice for invoice in invoices if document.separate and invoice.name != document.about]
+        if not document.cancels:
+            invoices.append(document)
+    return invoices
+
+
 def open_invoice(registration: Registration, order: str) -> Invoice | None:
-    """Return the order's current invoice; None if it has no documents or the last is a credit note."""
-    documents = invoices_of(registration, order)
-    return documents[-1] if documents and not documents[-1].cancels else None
+    """Return the order's newest open invoice, if any."""
+    return next(reversed(open_invoices(registration, order)), None)
+
+
+def has_shared_invoice(registration: Registration, order: str) -> bool:
+    """Whether an invoiced order also has tickets in other registrations."""
+    documents = [*open_invoices(registration, order), invoices_of(registration, order)[-1]]
+    return any(spans_other_registrations(document, registration) for document in documents)
 
 
 def is_invoiced(registration: Registration, order: str) -> bool:
@@ -92,7 +108,7 @@ def charged_to(
     # A charge's `seat` is its ticket's number. Its `pot` says whether it is a price, a fee, or money that
     # the organizer has yet to keep or refund.
     for charge in sorted(charges, key=lambda charge: charge.seat):
-        for line in _lines_of(event.spec, charge, language):
+        for line in _lines_of(event, charge, language):
             if charge.pot is Pot.PRICE and not is_event_cancelled:
                 price_line = (
                     replace(line, category=invoiced_types[charge.seat])
@@ -105,12 +121,18 @@ def charged_to(
                 retained_line = replace(_as_retained_line(line, charge.pot), downgrade=is_downgrade or UNSET)
                 numbers_by_line.setdefault(retained_line, []).append(charge.seat)
     lines = tuple(replace(line, seats=tuple(numbers)) for line, numbers in numbers_by_line.items())
-    # `account.funds` are the parts of payments, each allocated to a ticket and a pot like a charge.
-    charged_items = {(charge.seat, charge.pot) for charge in charges}
-    allocated_funds = [
-        funds for funds in account.funds if funds.order == order and (funds.seat, funds.pot) in charged_items
-    ]
-    return InvoiceCharges(lines, sum(funds.amount_minor for funds in allocated_funds))
+    paid_by_ticket = _paid_by_ticket(account, charges)
+    return InvoiceCharges(lines, sum(minor for _, minor in paid_by_ticket), paid_by_ticket)
+
+
+def _paid_by_ticket(account: Account, charges: list[TicketCharge]) -> tuple[tuple[int, int], ...]:
+    """Return the ticket number and amount of each part of a payment that pays one of these charges."""
+    claims = {(charge.seat, charge.order, charge.pot) for charge in charges}
+    return tuple(
+        (funds.seat, funds.amount_minor)
+        for funds in account.funds
+        if (funds.seat, funds.order, funds.pot) in claims
+    )
 
 
 def refunded_charges_minor(order: str, registration: Registration) -> int:
@@ -146,21 +168,21 @@ def _as_retained_line(line: InvoiceLine, pot: Pot) -> InvoiceLine:
     return replace(line, worth_minor=worth_minor, kept=True, undecided=pot is not Pot.FEE or UNSET)
 
 
-def _lines_of(spec: EventSpec, charge: TicketCharge, language: str) -> list[InvoiceLine]:
+def _lines_of(event: Event, charge: TicketCharge, language: str) -> list[InvoiceLine]:
     """Return the lines of a charge, one for each part with its own tax rate, without ticket numbers.
 
-    For example, a €100 ticket that includes €30 of catering gives lines of €70 and €30. The lines use the
-    ticket type's current rates (in basis points), so that an organizer can correct a wrong rate.
+    For example, a €100 ticket that includes €30 of catering gives lines of €70 and €30.
     """
     type_key = charge.category
     price_minor = charge.amount_minor
-    ticket_type = spec.ticket_type(charge.category)
+    ticket_type = event.spec.ticket_type(charge.category)
     if ticket_type is None:
         parts = split_proportionally(price_minor, dict(charge.rates))
         return [
             InvoiceLine(title=type_key, category=type_key, seats=(), price_minor=part_minor, tax_bp=tax_bp)
             for tax_bp, part_minor in parts.items()
         ]
+    ticket_type = type_as_sold(event, ticket_type, charge.rates)
     title = ticket_type.title.best(language)
     worth_minor = UNSET if ticket_type.worth_minor is None else min(ticket_type.worth_minor, price_minor)
     lines = [

@@ -32,6 +32,7 @@ from veltrix.domain.money.repricing import (
     share_quantity_discount,
 )
 from veltrix.domain.money.unpaid import unpaid_items
+from veltrix.domain.money.vat import charged_rates, type_as_sold
 from veltrix.domain.orders.groups import seat_count
 from veltrix.domain.orders.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
@@ -238,7 +239,7 @@ def _apply_move(
     if new_type is not old_type:
         moved = reprice_ticket(event.event, registration, moved, new_type, access_code)
         keeps_invoice = context.has(Fix.SWAP_KEEPS_INVOICE) and _is_even_swap(
-            ticket, moved, old_type, new_type
+            ticket, moved, type_as_sold(event.event, old_type, charged_rates(registration, ticket)), new_type
         )
         moved.invoiced_as = (ticket.invoiced_as or ticket.category) if keeps_invoice else UNSET
     if new_type is not old_type and ticket.addon is not UNSET:

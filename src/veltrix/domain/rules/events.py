@@ -38,6 +38,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.mail.announcements import announced_changes, previous_times
+from veltrix.domain.money.vat import history_after
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rescheduling import has_just_ended, total_shift_minutes, with_slots_shifted
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -122,6 +123,11 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         # `Event.changes` lists the changes of time and venue that are announced to attendees.
         if not changed_fields and after.changes == event.changes:
             return accepted()
+        if context.has(Fix.VAT_CORRECTIONS) and (body.keep_sold_vat or event.status is not EventStatus.DRAFT):
+            vat = history_after(event, spec, context.now_ms, keeps_sold=bool(body.keep_sold_vat))
+            if len(vat.kept) > limits.KEPT_VAT_VERSIONS_MAX:
+                return refused(Refusal.INVALID_CHANGE, "keep_sold_vat: too many earlier rates are kept")
+            after = replace(after, vat=vat)
         if body.rescheduling:
             after = _rescheduled(context, after, body.rescheduling)
         # The fact's reason also lists the rows of time slots that have moved.

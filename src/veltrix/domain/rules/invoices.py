@@ -2,7 +2,8 @@
 
 The buyer requests the first invoice, when registering (`invoice_wish`) or later. An invoice is never edited.
 If Ada has invoice 1 for two tickets and cancels one, credit note 2 cancels that invoice, and invoice 3 shows
-what she is charged now. Invoice 3 is then the open invoice.
+what she is charged now. Invoice 3 is then the open invoice. With `separate_invoices`, an addition to a paid
+invoice gets another open invoice, and a correction replaces only the invoice that has the ticket.
 
 An order is everything that one buyer is charged for, and `order` is its id. After a ticket transfer or a
 booking of several dates, an order spans several registrations. Its documents are stored on one of them, the
@@ -12,9 +13,10 @@ invoices are corrected only by a command from `invoices/reconciler.py`, which br
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import partial
 from zoneinfo import ZoneInfo
 
 from msgspec import UNSET, UnsetType
@@ -31,12 +33,13 @@ from veltrix.domain.money.invoicing import (
     invoice_payload,
     is_rebooked,
     is_wrongly_marked_paid,
-    spans_other_registrations,
     total_of,
     transferred_ticket_numbers,
     without_tickets,
 )
 from veltrix.domain.money.orders import order_of, order_of_holder
+from veltrix.domain.money.separate_invoices import corrections
+from veltrix.domain.money.vat import corrected_types
 from veltrix.domain.orders.holder_versions import earlier_versions
 from veltrix.domain.orders.registration import (
     ACTIVE,
@@ -52,9 +55,11 @@ from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.passes import service_time
 from veltrix.domain.rules.billing import (
     charged_to,
+    has_shared_invoice,
     invoiced_orders,
     invoices_of,
     open_invoice,
+    open_invoices,
     order_awaiting_invoice,
 )
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -96,10 +101,12 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
         return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.REQUESTED_INVOICES_MAX} invoices already")
     if body.order is UNSET:
         body = _with_order(body, registration, is_correction=is_correction)
-    other_charges = InvoiceCharges(body.others or (), body.others_paid_minor or 0)
     due_ms = registration.pay_by_ms or body.others_due_ms or None
     if due_ms and body.others_due_ms and context.has(Fix.SHARED_TRANSFER):
         due_ms = min(due_ms, body.others_due_ms)
+    other_charges = InvoiceCharges(
+        body.others or (), body.others_paid_minor or 0, body.others_paid_by_ticket or ()
+    )
     omitted_tickets = body.elsewhere or ()
     after = next_version(context, registration)
     settle(context.event, after)
@@ -112,7 +119,8 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
         due_ms=due_ms,
         omitted_tickets=omitted_tickets,
     )
-    _issue(context.event_state, after, context.now_ms, draft)
+    issue = _correct if is_correction else _issue
+    issue(context.event_state, after, context.now_ms, draft)
     if after.invoices == registration.invoices:
         # Nothing was issued. Tickets with `covered_minor` were paid for outside Veltrix.
         if registration.status in ACTIVE and any(
@@ -186,26 +194,28 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
         after.invoices = stored.invoices  # an earlier fact of this decision issued them
         after.invoice_wish = stored.invoice_wish
     for order in invoiced_orders(after):
-        last_document = invoices_of(after, order)[-1]
-        if spans_other_registrations(last_document, after):
+        if has_shared_invoice(after, order):
             continue
-        lines, paid_minor = charged_to(order, event.event, after, last_document.language)
-        # `cancels` marks a credit note, and `PAYMENT_REVERSED` the reversal of a wrongly recorded payment.
-        is_outdated = amounts_of(() if last_document.cancels else last_document.lines) != amounts_of(lines)
-        shows_reversed_payment = (
-            fact.reason == PAYMENT_REVERSED
-            and not last_document.cancels
-            and is_wrongly_marked_paid(last_document, paid_minor)
+        last_document, invoices = invoices_of(after, order)[-1], open_invoices(after, order)
+        charged = charged_to(order, event.event, after, last_document.language)
+        amounts = partial(amounts_of, by_rate=corrected_types(event.event, after))
+        is_outdated = amounts(line for invoice in invoices for line in invoice.lines) != amounts(
+            charged.lines
+        )
+        # `PAYMENT_REVERSED` marks the reversal of a wrongly recorded payment.
+        shows_reversed_payment = fact.reason == PAYMENT_REVERSED and any(
+            is_wrongly_marked_paid(invoice, charged.paid_for(invoice, invoices)) for invoice in invoices
         )
         draft = _Draft(order, last_document.prefix, last_document.language)
-        is_sale_undone = (
-            fact.reason == PAYMENT_REVERSED or last_document.cancels or after.is_test
-        ) and not total_of(lines)
+        is_sale_undone = (fact.reason == PAYMENT_REVERSED or not invoices or after.is_test) and not total_of(
+            charged.lines
+        )
         # An undone sale gets only a credit note. Older rules could add an invoice with a total of zero.
         if is_sale_undone and rules_version >= Fix.REVERSAL_ONLY_CREDITS.since:
-            _add_credit_note(event, after, draft, _local_date(event.event.spec, now_ms))
+            for invoice in invoices:
+                _add_credit_note(event, after, now_ms, draft, invoice)
         elif is_outdated or shows_reversed_payment:
-            _issue(event, after, now_ms, draft)
+            _correct(event, after, now_ms, draft)
     _issue_requested(event, after, now_ms)
 
 
@@ -225,36 +235,65 @@ def _issue_requested(event: EventState, after: Registration, now_ms: int) -> Non
     order = order_awaiting_invoice(after)
     if request is UNSET or order is None or after.has_sample_invoice or not is_billable(after):
         return
-    if request.together or is_rebooked(after) or transferred_ticket_numbers(after):
+    if request.together or request.withheld or is_rebooked(after) or transferred_ticket_numbers(after):
         return
-    lines, paid_minor = charged_to(order, event.event, after, request.language)
+    lines, paid_minor, _ = charged_to(order, event.event, after, request.language)
     # A buyer who asked for a receipt gets it only once everything is paid.
     if total_of(lines) and not (request.receipt and paid_minor < total_of(lines)):
         _issue(event, after, now_ms, _Draft(order, request.prefix, request.language, request.box))
 
 
 def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
-    """Add a credit note for the order's open invoice, and a new invoice if anything is charged."""
+    """Add credit notes for the order's open invoices, and one new invoice if anything is charged."""
+    for invoice in open_invoices(after, draft.order):
+        _add_credit_note(event, after, now_ms, draft, invoice)
+    _add_invoice(event, after, now_ms, draft)
+
+
+def _correct(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
+    """Replace the order's outdated invoices, and invoice the tickets that were added."""
+    invoices = open_invoices(after, draft.order)
+    if not (event.event.spec.separate_invoices and invoices and invoices[0].order) or draft.omitted_tickets:
+        _issue(event, after, now_ms, draft)
+        return
+    charged = charged_to(draft.order, event.event, after, draft.language).plus(draft.other_charges)
+    for replaced, other_tickets in corrections(event.event.id, invoices, charged):
+        if replaced is not None:
+            _add_credit_note(event, after, now_ms, draft, replaced)
+        if total_of(charged.without(other_tickets).lines):
+            _add_invoice(event, after, now_ms, draft, other_tickets, is_addition=replaced is None)
+
+
+def _add_invoice(
+    event: EventState,
+    after: Registration,
+    now_ms: int,
+    draft: _Draft,
+    other_tickets: Collection[int] = (),
+    *,
+    is_addition: bool = False,
+) -> None:
+    """Add an invoice for the order's charges, except those for the tickets of other invoices."""
     spec = event.event.spec
     order = draft.order
-    date = _local_date(event.event.spec, now_ms)
-    _add_credit_note(event, after, draft, date)
     earlier_documents = invoices_of(after, order)
-    charged = charged_to(order, event.event, after, draft.language)
+    charged = charged_to(order, event.event, after, draft.language).without(other_tickets)
+    other_charges = draft.other_charges.without(other_tickets)
     lines, starts, ends = _with_service_days(
-        charged.lines, draft.other_charges.lines, service_time(spec, after), earlier_documents
+        charged.lines, other_charges.lines, service_time(spec, after), earlier_documents
     )
     if not lines or len(earlier_documents) >= limits.INVOICES_MAX:
         return
-    credit_note = earlier_documents[-1] if earlier_documents and earlier_documents[-1].cancels else None
-    paid_minor = charged.paid_minor + draft.other_charges.paid_minor
+    is_replacement = earlier_documents and earlier_documents[-1].cancels and not is_addition
+    credit_note = earlier_documents[-1] if is_replacement else None
+    paid_minor = charged.paid_minor + other_charges.paid_minor
     due_ms = None
     if paid_minor < total_of(lines):
         due_ms = draft.due_ms or after.pay_by_ms or _due_ms(spec, after, now_ms)
     invoice = Invoice(
         number=_next_number(event, after),
         prefix=draft.prefix,
-        date=date,
+        date=_local_date(spec, now_ms),
         currency=after.seats[0].currency,
         lines=lines,
         title=spec.title.best(draft.language),
@@ -267,26 +306,28 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
         about=UNSET if credit_note is None else credit_note.about,  # the number of the replaced invoice
         box=draft.recipient or _inherited_box(after, earlier_documents[-1]),
         version=after.version,
-        others_paid_minor=draft.other_charges.paid_minor or UNSET,
+        others_paid_minor=other_charges.paid_minor or UNSET,
         partly=UNSET if credit_note is None else credit_note.partly,
         order=order,
         range=_number_range(event),
         refunded_dates=tuple(day.starts_local[:10] for day in refunded_days(spec, after)) or UNSET,
+        separate=bool(other_tickets and open_invoices(after, order)) or UNSET,
     )
     after.invoices = (*(after.invoices or ()), invoice)
     if order == order_awaiting_invoice(after):
         after.invoice_wish = UNSET
 
 
-def _add_credit_note(event: EventState, after: Registration, draft: _Draft, date: str) -> None:
-    """Add a credit note for the order's open invoice, without `draft.omitted_tickets`."""
-    invoice = open_invoice(after, draft.order)
-    if invoice is None or not (lines := without_tickets(invoice.lines, draft.omitted_tickets)):
+def _add_credit_note(
+    event: EventState, after: Registration, now_ms: int, draft: _Draft, invoice: Invoice
+) -> None:
+    """Add a credit note for an open invoice, without `draft.omitted_tickets`."""
+    if not (lines := without_tickets(invoice.lines, draft.omitted_tickets)):
         return
     credit_note = replace(
         invoice,
         number=_next_number(event, after),
-        date=date,
+        date=_local_date(event.event.spec, now_ms),
         lines=lines,
         due=UNSET,
         cancels=True,
@@ -298,6 +339,7 @@ def _add_credit_note(event: EventState, after: Registration, draft: _Draft, date
         partly=invoice.received is True or lines != invoice.lines or UNSET,
         order=draft.order,
         range=_number_range(event),
+        separate=len(open_invoices(after, draft.order)) > 1 or UNSET,
     )
     after.invoices = (*(after.invoices or ()), credit_note)
 

@@ -9,6 +9,7 @@ link.
 from __future__ import annotations
 
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import EventStatus
@@ -23,6 +24,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.bridge.accounts import open_account
 from veltrix.domain.rules.context import Context, refused
+from veltrix.domain.rules_versions import Fix
 
 
 def find_any_registration(context: Context, registration_id: str) -> Registration | StepResult:
@@ -122,4 +124,11 @@ def next_version(context: Context, registration: Registration, **changes: object
         setattr(after, name, value)
     # A registration stored by older rules gets its account with its first change.
     open_account(context.event.spec, registration, after)
+    separate_test_money(context.state.rules_version, after)
     return after
+
+
+def separate_test_money(rules_version: int, after: Registration) -> None:
+    """Store `Fix.REAL_REFUNDS` in the account, because previews settle it without a rules version."""
+    if after.account and after.account.test_payments and rules_version >= Fix.REAL_REFUNDS.since:
+        after.account = replace(after.account, separates_test_money=True)

@@ -38,6 +38,7 @@ from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.course_fees import reopen_unpaid_fees
 from veltrix.domain.money.orders import payment_id
 from veltrix.domain.money.payment_reference import payer_named_in
+from veltrix.domain.money.vat import with_corrected_rates
 from veltrix.domain.orders.registration import Payment, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused, tag_with_device
@@ -51,6 +52,7 @@ from veltrix.domain.rules.transferred_payments import (
     payable_recipients,
     split_payment,
 )
+from veltrix.domain.rules_versions import Fix
 
 
 def record_payment(context: Context, body: RecordPayment) -> StepResult:
@@ -72,6 +74,8 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     # An online payment is not forwarded to tickets that its checkout did not include.
     excluded_numbers = excluded_tickets(after, body)
     forwarded_minor = forwardable_minor(context, after, received, excluded_numbers)
+    if body.recovered and after.invoice_wish and not body.test:
+        after.invoice_wish = replace(after.invoice_wish, withheld=True)
     after.external_ref = body.reference or after.external_ref
     # `question` is the id of what this payment resolves: an unmatched line of a bank statement, or the
     # online checkout in progress (`opened`).
@@ -248,7 +252,7 @@ def _forget_unused_payments(books: Bookkeeper) -> None:
 
 
 def settle_account(context: Context, body: SettleAccount) -> StepResult:
-    """Remove the unpaid charges of a registration whose event was cancelled, or mark test money."""
+    """Remove the unpaid charges for a cancelled event, apply corrected VAT rates, or mark test money."""
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
@@ -258,6 +262,8 @@ def settle_account(context: Context, body: SettleAccount) -> StepResult:
         books = bookkeeper_of(after)
         books.test_payments += (body.test_payment,)
         after.account = books.account()
+    if after.account and context.has(Fix.VAT_CORRECTIONS):
+        after.account = with_corrected_rates(context.event, after.account)
     settle(context.event, after)
     if after.account == old_account:
         return accepted()

@@ -17,10 +17,12 @@ from veltrix.domain.accounts.account import Account
 from veltrix.domain.accounts.journal import charges_between, entries_between
 from veltrix.domain.facts import SEATS_CHANGED, Fact
 from veltrix.domain.money.allocation import settle
+from veltrix.domain.money.vat import with_corrected_rates
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import account_of, open_account
 from veltrix.domain.rules.deadlines import limit_holds
 from veltrix.domain.rules.invoices import update_invoice
+from veltrix.domain.rules.lookup import separate_test_money
 from veltrix.domain.rules.seats.assigning import assign_seats
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
@@ -55,6 +57,9 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     if before is not None:
         # A registration stored by older rules has no account yet.
         open_account(spec, before, after)
+    separate_test_money(version, after)
+    if after.account is not UNSET and version >= Fix.VAT_CORRECTIONS.since:
+        after.account = with_corrected_rates(event.event, after.account)
     # Recompute the account: what each ticket costs, and which payment covers it.
     settle(event.event, after)
     if after.account is not UNSET:

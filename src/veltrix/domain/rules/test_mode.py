@@ -16,7 +16,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.orders.registration import Registration, RegistrationStatus
+from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
@@ -60,3 +60,14 @@ def drop_test_mode_money(context: Context, after: Registration) -> None:
     )
     # Rebuild the account from an empty one, so that the test payments are gone.
     settle(context.event, after, Bookkeeper(Account(order_of(after))))
+
+
+def accepts_test_money(registration: Registration) -> bool:
+    """Whether a test card may pay: the order was paid only that way, or awaits its first online payment."""
+    if registration.has_sample_invoice:
+        return True
+    payment = payment_of(registration)
+    is_real = (
+        registration.status is RegistrationStatus.CONFIRMED or registration.invoices or payment.paid_minor
+    )
+    return payment.method is PaymentMethod.ONLINE and not is_real

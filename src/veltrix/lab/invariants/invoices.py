@@ -20,7 +20,12 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.money.invoicing import other_lines, spans_other_registrations, transferred_ticket_numbers
 from veltrix.domain.orders.registration import SEATED, Invoice, Registration, RegistrationStatus
-from veltrix.domain.rules.billing import invoiced_orders, invoices_of, order_awaiting_invoice
+from veltrix.domain.rules.billing import (
+    has_shared_invoice,
+    invoiced_orders,
+    invoices_of,
+    order_awaiting_invoice,
+)
 from veltrix.domain.rules.bridge.accounts import account_of
 
 
@@ -92,7 +97,8 @@ def missing_invoices(registrations: Collection[Registration]) -> Iterator[str]:
         if (account := registration.account) is not UNSET and registration.status in SEATED:
             is_paid = registration.status is RegistrationStatus.CONFIRMED and not account.due_minor()
             (paid if is_paid else unpaid).update(charge.order for charge in account.charges)
-    for order in sorted((paid - unpaid).intersection(map(order_awaiting_invoice, registrations))):
+    requesting = (order for order in registrations if order.invoice_wish and not order.invoice_wish.withheld)
+    for order in sorted((paid - unpaid).intersection(map(order_awaiting_invoice, requesting))):
         yield f"{order} is paid, and its requested invoice was never issued"
 
 
@@ -102,7 +108,7 @@ def _wrong_order_sums(registration: Registration, account: Account) -> Iterator[
         documents = invoices_of(registration, order)
         invoiced_minor = _balance_minor(documents)
         charged_minor = sum(charge.amount_minor for charge in account.charges if charge.order == order)
-        if invoiced_minor != charged_minor and not spans_other_registrations(documents[-1], registration):
+        if invoiced_minor != charged_minor and not has_shared_invoice(registration, order):
             yield f"the invoices of {order} add up to {invoiced_minor}, and it is charged {charged_minor}"
 
 

@@ -6,7 +6,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.mail.spec import Source
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import Invoice, PaymentState
-from veltrix.domain.rules.billing import invoices_of
+from veltrix.domain.rules.billing import invoices_of, open_invoices
 from veltrix.notification.notice_data import NoticeData
 
 
@@ -14,7 +14,7 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     """Return the invoices to attach to a mail. Only their buyer gets them.
 
     These are the invoices issued with the change that the mail is about. Confirmations, payment mails,
-    payment reminders and resent tickets also carry the current invoice and the cancellation of its
+    payment reminders and resent tickets also carry each open invoice and the cancellation of its
     predecessor, because a bookkeeper needs both. So does an organizer's message that `shows_balance` to
     somebody who owes money.
     """
@@ -32,13 +32,13 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
         invoice for invoice in invoices if invoice.version == registration.version and announces_order_change
     ]
     is_payment_reminder = shows_balance and registration.payment_state() is PaymentState.DUE
-    if (
-        (kind.spec.with_invoice or is_payment_reminder)
-        and invoices
-        and invoices[-1] not in attached
-        and not invoices[-1].cancels  # the newest document is an invoice, not a cancellation
-    ):
-        # Add the second newest document, if there is one and it is a cancellation.
-        attached += [invoice for invoice in invoices[-2:-1] if invoice.cancels and invoice not in attached]
-        attached.append(invoices[-1])
+    if kind.spec.with_invoice or is_payment_reminder:
+        for invoice in open_invoices(registration, order):
+            if invoice not in attached:
+                attached += [
+                    note
+                    for note in invoices
+                    if note.cancels and note.about == invoice.about and note not in attached
+                ][-1:]
+                attached.append(invoice)
     return attached

@@ -45,6 +45,7 @@ from veltrix.domain.mail.kinds import NoticeKind, spec_of, subscription_category
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.money.unpaid import asks_for_mail_code, needs_mail_code, was_asked_to_confirm
+from veltrix.domain.money.vat import charged_rates
 from veltrix.domain.notices import (
     changes_only_join_url,
     day_of,
@@ -336,6 +337,7 @@ class Renderer:
             else _undiscounted_price_minor(ticket, data.event.spec),
             seats=(seat,) if is_visible and (seat := registration.seat_of(ticket)) else (),
             part_of=ticket.part_of or 0,
+            rates=charged_rates(registration, ticket),
         )
 
     def _calendar_entry(self, data: NoticeData, ticket: Ticket | None, recipient: str) -> Entry:
@@ -679,6 +681,7 @@ def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[Add
                 item.currency,
                 status_label,
                 _undiscounted_price_minor(item, spec),
+                charged_rates(registration, item),
             )
         )
     return tuple(lines)

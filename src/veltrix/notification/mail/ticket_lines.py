@@ -13,12 +13,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
+from veltrix.domain.accounts.account import Rates
 from veltrix.domain.events.event import BankTransfer, Event, EventStatus, TicketType
 from veltrix.domain.events.programme import split_ticket_kind_key
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.money.allocation import rates_of
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.orders import BuyerContact
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
+from veltrix.domain.money.vat import type_as_sold
 from veltrix.domain.orders.registration import PaymentMethod, Registration
 from veltrix.domain.statement import (
     Statement,
@@ -77,6 +80,8 @@ class TicketLine(NamedTuple):
     """The keys of the reserved seats."""
     part_of: int = 0
     """For a further member of a group, the number of the group's first ticket."""
+    rates: Rates = ()
+    """The VAT rates at which the ticket was charged."""
 
     def without_prices(self) -> TicketLine:
         return self._replace(
@@ -92,6 +97,7 @@ class AddOnLine(NamedTuple):
     currency: str
     status_label: str
     undiscounted_minor: int = 0
+    rates: Rates = ()
 
 
 class Balance(NamedTuple):
@@ -208,6 +214,7 @@ class _Row(NamedTuple):
     """Whether the ticket has add-ons."""
     is_addon: bool = False
     has_seat: bool = False
+    rates: Rates = ()
 
 
 def balance_of(
@@ -430,6 +437,7 @@ class TicketLines:
                     shows_code=False,
                     undiscounted_minor=addon.undiscounted_minor,
                     is_addon=True,
+                    rates=addon.rates,
                 )
             )
             for addon in addons
@@ -476,6 +484,7 @@ class TicketLines:
             ticket.addons != (),
             False,
             bool(ticket.seats),
+            ticket.rates,
         )
         row = self._rows.get(key)
         return self._cached_row(_Row(*key)) if row is None else row
@@ -509,7 +518,7 @@ class TicketLines:
             "category": clean(ticket_kind_label(self._event.spec, key.ticket_kind, self._fmt, self._locale)),
             "price": money(key.price_minor) if priced and key.price_minor else zero_price_text,
             "full": money(key.undiscounted_minor) if key.undiscounted_minor and itemized else "",
-            "tax": _tax(ticket_type, key, self._language) if itemized else "",
+            "tax": _tax(self._event, ticket_type, key, self._language) if itemized else "",
             "mark": key.status_label,
             "numbered": (self._itemized and not (ticket_type and ticket_type.is_donation))
             or not (key.ticket_kind or key.has_seat),  # nothing else names this member of a group
@@ -560,11 +569,12 @@ def encoded_ascii(text: str) -> mime.Encoded:
     return text, len(text), None
 
 
-def _tax(ticket_type: TicketType | None, key: _Row, language: str) -> str:
+def _tax(event: Event, ticket_type: TicketType | None, key: _Row, language: str) -> str:
     """The tax rates in the price, as text; empty if there are none."""
-    if ticket_type is None or not ticket_type.tax_rates_bp or not key.price_minor:
+    if ticket_type is None or not key.price_minor:
         return ""
-    return format_percents(ticket_type.tax_rates_bp, language)
+    rates_bp = type_as_sold(event, ticket_type, key.rates or rates_of(ticket_type)).tax_rates_bp
+    return format_percents(rates_bp, language) if rates_bp else ""
 
 
 def _inline_image_part(name: str, content_id: str, png: bytes) -> str:

@@ -36,6 +36,7 @@ _HELD_INVOICE_REMEDY: Final = (
     "The lost server may have mailed another invoice for this payment, so the mail with ticket and invoice "
     "is held. Release it if the buyer has no ticket. Otherwise drop it, and note both numbers in the books."
 )
+_WITHHELD_INVOICE_REMEDY: Final = "The organizer asks the buyer for a copy, or else issues the invoice."
 _LATER_ORDER_REMEDY: Final = (
     "The organizer looks for each order on the new server, and enters or refunds it there. The listed "
     "invoices belong in the books, and must not be issued again."
@@ -61,6 +62,9 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
                 # Hold the unsent mails about all changes so far; `next_seq - 1` numbers the latest change.
                 await stores.notices.hold(head.partition, head.next_seq - 1)
                 report.unplanned += 1  # counts the changes whose mails will be held once they are created
+        if order.invoice_wish and order.invoice_wish.withheld:
+            text = "the invoice may be lost, so none was issued"
+            report.open_items.append(_item("held_invoice", event, order, text, _WITHHELD_INVOICE_REMEDY))
         if event.spec.form.file_keys:  # the order form asks for uploads
             with suppress(DecryptionError):  # `losses.py` reports undecryptable orders
                 (data,) = await decrypt_registrations(foundation.ports.vault, [order])

@@ -277,7 +277,7 @@ class AccountStore:
         if event.spec.payment is None or event.spec.payment.online is None:
             return False
         account = await self.current_account(event.organizer)
-        return account is None or account.provider != TEST_MODE_PROVIDER
+        return account is None or not account.test
 
 
 class ProviderAccounts:

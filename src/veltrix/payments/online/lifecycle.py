@@ -33,7 +33,8 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import (
     Registration,
 )
-from veltrix.domain.outcomes import Outcome
+from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.rules.test_mode import accepts_test_money
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicRefund
 from veltrix.encoding.public_facts import public_registration
 from veltrix.jobs.due_work import DueWork, Retries, is_due_or_leased, lease_end_ms, was_claimed_within
@@ -192,6 +193,8 @@ class OnlinePayments:
         # The payer is the current holder: `box` is their encrypted data, and `person` their hashed address.
         payment.payer, payment.person, payment.on_page = registration.box, registration.person, on_page
         payment.account = account.id
+        if payment.is_test and not all(map(accepts_test_money, unpaid)):
+            raise Problem(Refusal.PAYMENT_REFUSED)
         payment.orders = {booked.id: order_of(booked) for booked in unpaid}
         if on_page and not at_door and not is_incomplete(registration):
             payment.transferred = await self.purchases.transferred_due(registration)
@@ -400,7 +403,7 @@ class OnlinePayments:
         status = await provider.look(account.credentials, record.value.provider_id)
         if record.value.stage is Stage.OPEN and status.state is ProviderPaymentState.PAID:
             record = await self._mark_paid(
-                record, await self.purchases.load_registrations(record.value), status
+                record, await self.purchases.load_registrations(record.value), status, is_recovered=True
             )
         if record.value.stage is not Stage.PAID:
             return record
@@ -663,10 +666,17 @@ class OnlinePayments:
         return await self._store(record, payment, document.due_ms)
 
     async def _mark_paid(
-        self, record: Record[PaymentRecord], registrations: Sequence[Registration], status: ProviderPayment
+        self,
+        record: Record[PaymentRecord],
+        registrations: Sequence[Registration],
+        status: ProviderPayment,
+        *,
+        is_recovered: bool = False,
     ) -> Record[PaymentRecord]:
         """Record the money, and request a refund of any late part. The payment stays due if work remains."""
-        recorded = await self.purchases.record_paid(record, registrations, status.paid_minor)
+        recorded = await self.purchases.record_paid(
+            record, registrations, status.paid_minor, is_recovered=is_recovered
+        )
         if recorded is None:
             return await self._store(record, record.value, self._ports.clock.now_ms() + _RETRY_DELAY_MS)
         await self.statements.add_payment(record, status)

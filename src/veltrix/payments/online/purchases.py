@@ -181,7 +181,12 @@ class Purchases:
         return held
 
     async def record_paid(
-        self, record: Record[PaymentRecord], registrations: Sequence[Registration], paid_minor: int
+        self,
+        record: Record[PaymentRecord],
+        registrations: Sequence[Registration],
+        paid_minor: int,
+        *,
+        is_recovered: bool,
     ) -> list[RecordedPaymentResult] | None:
         """Record each registration's share of the payment. Returns None if a command is not decided yet."""
         recorded = []
@@ -208,6 +213,8 @@ class Purchases:
                 registration.event, replace(command, test=True)
             ):
                 command = replace(command, test=True)
+            if is_recovered and await self.can_decide(registration.event, replace(command, recovered=True)):
+                command = replace(command, recovered=True)
             decided = await self.submit(record, command, _command_name("paid", record, registration.id))
             if decided is None:
                 return None

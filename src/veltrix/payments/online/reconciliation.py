@@ -44,11 +44,12 @@ class Difference(StrEnum):
     OTHER_AMOUNT = "other_amount"
     REFUND_MISSING_HERE = "refund_missing_here"  # the provider has refunded more than we know of
     REFUND_MISSING_THERE = "refund_missing_there"  # the provider has refunded less
+    ACCOUNT_UNREADABLE = "account_unreadable"  # the provider refuses the key of a former account
 
 
 class DifferenceOut(msgspec.Struct):
     """A difference. `ours_minor` and `theirs_minor` are the amounts that differ, `said` describes the
-    difference, and `remedy` how to fix it."""
+    difference, and `remedy` how to fix it. `account_unreadable` concerns a former account, and no payment."""
 
     difference: Difference
     payment: str
@@ -114,14 +115,21 @@ class Reconciliation:
     ) -> AsyncIterator[tuple[list[DifferenceOut], int]]:
         """Yield pages of differences, each with the number of payments compared. Raises `Problem`."""
         translations = texts(language, "console")["payment_differences"]
+
+        def explained(item: DifferenceOut, source: StoredProviderAccount) -> DifferenceOut:
+            item.said = translations[item.difference].format(account=source.name or source.id)
+            item.remedy = translations[f"{item.difference}_remedy"]
+            return item
+
         for compared_account in (account, *await self._former_accounts(scope, account)):
-            async for differences, count in self._compare(scope, compared_account, account):
-                for item in differences:
-                    item.said, item.remedy = (
-                        translations[item.difference],
-                        translations[f"{item.difference}_remedy"],
-                    )
-                yield differences, count
+            try:
+                async for differences, count in self._compare(scope, compared_account, account):
+                    yield [explained(item, compared_account) for item in differences], count
+            except Problem as problem:
+                if compared_account is account or problem.is_retryable:
+                    raise
+                item = _difference(Difference.ACCOUNT_UNREADABLE, None, None, ours_minor=0, theirs_minor=0)
+                yield [explained(item, compared_account)], 0
 
     async def _former_accounts(
         self, scope: ComparedScope, account: StoredProviderAccount

@@ -127,6 +127,10 @@ def _pending_labels(event: Event, registration: Registration) -> Iterator[Label]
         yield Label.SHORTFALL
     if elsewhere_refund_minor(event, registration) > 0:
         yield Label.REFUND_ELSEWHERE
+    if registration.account and registration.account.has_mixed_money:
+        yield Label.MIXED_MONEY
+    if registration.invoice_wish and registration.invoice_wish.withheld:
+        yield Label.WITHHELD_INVOICE
     if registration.status is RegistrationStatus.CONFIRMED and any(
         ticket.price_minor or ticket.arranged for ticket in tickets_without_slot(spec, registration)
     ):

@@ -152,11 +152,12 @@ class PassSaleSync:
             patch = await self.build_patch(view.event, old_settings, new_settings)
             path = f"/v1/events/{series.card}"
             membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
+            # Without an explicit `full_refund_until`, the API may offer buyers a refund for the change.
+            options: dict[str, object] = {"full_refund_until": None}
+            if "categories" in patch and await self._keeps_sold_vat(series):
+                options["keep_sold_vat"] = True
             for name, value in patch.items():  # separately, so that a refused field does not block the others
-                # Without an explicit `full_refund_until`, the API may offer buyers a refund for the change.
-                await self._send_ignoring_refusal(
-                    context, "PATCH", path, {name: value, "full_refund_until": None}, membership
-                )
+                await self._send_ignoring_refusal(context, "PATCH", path, {name: value} | options, membership)
             if new_settings.on_sale != old_settings.on_sale:
                 await self._send_ignoring_refusal(
                     context, "POST", f"{path}/{'open' if new_settings.on_sale else 'close'}"
@@ -170,6 +171,15 @@ class PassSaleSync:
         # The occurrences may have changed again while this job ran.
         await self.sync_if_changed(await self._store.update(context.organizer, series_id, change))
         return None
+
+    async def _keeps_sold_vat(self, series: Series) -> bool:
+        """Whether the latest change of an occurrence's VAT was only for later sales."""
+        histories = [
+            view.event.vat
+            for occurrence in active_occurrences(series, self._clock.now_ms())
+            if occurrence.event and (view := await self._queries.event(occurrence.event))
+        ]
+        return bool(histories) and max(histories, key=lambda history: history.changed_ms).last_change_kept
 
     async def build_patch(
         self,

@@ -30,6 +30,7 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
         features.code_repairs.reaction,
         base.billing.reconciler.reaction,
         base.billing.cancelled_events.reaction,
+        base.billing.vat_corrections.reaction,
         Reaction(
             ReactionName.NEW_RULES,
             base.stores.reactions,

@@ -34,6 +34,7 @@ from veltrix.invoices.cancelled_events import CancelledEvents
 from veltrix.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.invoices.order_parts import OrderFinder
 from veltrix.invoices.reconciler import InvoiceReconciler
+from veltrix.invoices.vat_corrections import VatCorrections
 from veltrix.jobs.due_times import DueTimes
 from veltrix.jobs.due_work import Retries
 from veltrix.jobs.reactions import ReactionStore
@@ -193,6 +194,9 @@ class Billing:
         self.bills = Bills(OrderFinder(ports, signer, event_cache), submitter.gateway)
         self.reconciler = InvoiceReconciler(
             ports, signer, submitter.gateway, system_commands, self.bills, self.prefixes, retries, reactions
+        )
+        self.vat_corrections = VatCorrections(
+            signer, event_cache, submitter.gateway, system_commands, retries, reactions
         )
         self.cancelled_events = CancelledEvents(
             ports,

@@ -34,6 +34,7 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.passes import is_late_cancellation, visit_returns_until_ms
+from veltrix.domain.rules.test_mode import accepts_test_money
 from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.schedule import has_begun_slot, sorted_by_slot
 from veltrix.domain.slots.spanning import extended_to_last_slot
@@ -765,10 +766,7 @@ class RegistrationViewBuilder:
         if view is None or payment is UNSET:  # without payment terms, nothing is collected here
             return view and view._replace(due="")
         owes = statement.due_minor > 0 and registration.status in SEATED
-        needs_real_payment = registration.status is RegistrationStatus.CONFIRMED or bool(
-            registration.invoices
-        )
-        is_payable_online = self.accepts_real_payments or registration.is_test_mode or not needs_real_payment
+        is_payable_online = self.accepts_real_payments or accepts_test_money(registration)
         transfer = None
         if owes and payment.method is PaymentMethod.TRANSFER:
             deadline_ms = None if registration.overdue_since_ms else registration.hold_deadline_ms

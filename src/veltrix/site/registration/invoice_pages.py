@@ -16,7 +16,6 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain.commands import IssueInvoice
-from veltrix.domain.money.invoicing import is_settled
 from veltrix.domain.orders.registration import Invoice
 from veltrix.invoices.content import ADDRESS_FIELDS, InvoiceParty, InvoiceTexts, lacks_address
 from veltrix.invoices.e_invoice import has_electronic
@@ -105,24 +104,18 @@ class InvoicePart:
             return None
         issued = [(invoice, content) for invoice, content, *_ in await invoices.documents(bill) if content]
         invoice_texts = await invoices.current_texts(bill)
-        invoice = bill.invoice
-        is_outdated = bill.is_outdated()
         dialog = {
             "t": texts(language, "invoices")["page"],  # the translated texts
             "receipt": invoicing_settings.receipts,
             "is_test_mode": await invoices.uses_test_money(access),
             # An invoice was requested at checkout, and is not issued yet.
-            "is_wished": bill.has_pending_request,
+            "is_wished": bill.has_pending_request and not bill.is_withheld,
             "is_unpaid": invoicing_settings.receipts and bill.is_unpaid,
             "written": issued,  # (document, content) pairs
-            "outdated": invoice if is_outdated else None,
-            # The current invoice, if it was paid in full after it was issued.
-            "settled": invoice
-            if invoice and not is_outdated and is_settled(invoice, bill.paid_minor)
-            else None,
-            "incomplete": invoice
-            if invoice and invoice_texts and lacks_address(invoice, invoice_texts)
-            else None,
+            "outdated": bill.invoice if bill.is_outdated() else None,
+            "settled": bill.settled_invoices(),
+            "incomplete": invoice_texts
+            and any(lacks_address(invoice, invoice_texts) for invoice in bill.open_invoices),
             "void": _fully_credited(document for document, _ in issued),
             # A function that tells whether a document also exists as an XML e-invoice.
             "electronic": has_electronic,

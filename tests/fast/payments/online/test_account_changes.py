@@ -6,9 +6,12 @@ the previous one. A ticket costs €25, of which a cancellation refunds €20, a
 
 import pytest
 
+from tests.support.invoices.business import BANK
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import balance, restorable_shop
+from tests.support.payments.restores import Buyer, balance, restorable_shop
+from tests.support.platform import order_body
 
+ALL_METHODS = {"online": {}, "transfer": BANK, "at_door": True}
 MARCH, APRIL = "2031-03", "2031-04"
 # `balance` returns the euro amounts on the monthly export's "Provider balance" sheet, keyed by the first word
 # of their label.
@@ -193,3 +196,44 @@ async def test_change_feed_distinguishes_test_money_from_revenue():
             for order in changes["registrations"]
         } == {ada.id: (1500, 1500), bo.id: (2500, None)}
         assert (await shop.get(f"/v1/events/{shop.event}/summary"))["payments"]["paid_minor"] == 2500
+
+
+@in_simulated_time
+async def test_a_comparison_names_a_former_account_whose_key_is_revoked_and_continues():
+    async with restorable_shop() as shop:
+        await shop.buy("Ada")
+        first_provider = await shop.connect("rk_live_2")
+        await shop.buy("Bo")
+        await shop.connect("rk_live_3")
+        first_provider.secret = "rk_live_rolled"
+        assert await shop.differences() == ["account_unreadable"]
+        response = await shop.platform.organizer.get("/v1/payment-comparison")
+        assert '"compared":1,"complete":true' in response.text
+
+
+@pytest.mark.parametrize("method", ["transfer", "at_door"])
+@in_simulated_time
+async def test_no_test_card_pays_for_a_real_order(method):
+    async with restorable_shop(payment=ALL_METHODS) as shop:
+        link = (await shop.platform.register(shop.event, order_body("Ada", payment=method))).json()["link"]
+        public = shop.platform.public
+        assert f"/r/{link}/pay" in (await public.get(f"/r/{link}")).text
+        await shop.connect("rk_test_1")
+        assert f"/r/{link}/pay" not in (await public.get(f"/r/{link}")).text
+        refusal = await public.post(f"/v1/registrations/{link}/online-payments", json={})
+        assert refusal.json()["type"].endswith("payment_refused")
+        assert not shop.double.payments
+
+
+@pytest.mark.parametrize(("rules", "to_test_card", "by_transfer"), [(13, [2000], []), (14, [], [2000])])
+@in_simulated_time
+async def test_real_money_is_refunded_as_real_money(rules, to_test_card, by_transfer):
+    async with restorable_shop(rules_version=rules, payment=ALL_METHODS) as shop:
+        await shop.connect("rk_test_1")
+        order = (await shop.platform.register(shop.event, order_body("Ada", payment="online"))).json()
+        ada = await shop.pay(await shop.check_out(Buyer(order["registration"]["id"], order["link"])))
+        await shop.post(f"/v1/registrations/{ada.id}/seats", category="std")
+        await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=2500, source="transfer")
+        await shop.cancel(ada, last_seat=True)
+        owed = (await shop.get(f"/v1/events/{shop.event}/transfer-refunds"))["items"]
+        assert (shop.refunds(ada), [refund["amount_minor"] for refund in owed]) == (to_test_card, by_transfer)

@@ -60,8 +60,8 @@ async def test_manual_refund_racing_an_automatic_refund_does_not_refund_twice():
         purchases = platform.service.features.online_payments.purchases
         record_paid = purchases.record_paid
 
-        async def paid_and_refunded(*args):
-            recorded, purchases.record_paid = await record_paid(*args), record_paid
+        async def paid_and_refunded(*args, **options):
+            recorded, purchases.record_paid = await record_paid(*args, **options), record_paid
             body = {"payment": payment, "amount_minor": 1}
             response = await platform.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
             assert response.status_code == 200, response.text

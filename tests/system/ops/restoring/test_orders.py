@@ -77,7 +77,7 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
 
 
 @pytest.mark.parametrize("is_repeated", [False, pytest.param(True, marks=pytest.mark.slow)])
-async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path, is_repeated):
+async def test_the_invoice_of_a_recovered_payment_is_not_issued_again(tmp_path, is_repeated):
     """The backup has the order, but neither its payment nor the invoice that the buyer received.
 
     With `is_repeated`, a first restore cannot reach Stripe, and a second one recovers the payment.
@@ -111,12 +111,9 @@ async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path, 
         _, out = await machine.run("restore", "--json", *source)
         assert set(reported_orders(json.loads(out))) == expected
         await machine.start()
-        await machine.wait_for_checker()
-        _, out = await machine.doctor()
-        assert "mails are held" in out
-        assert not machine.mails("person1@")
-        await machine.run("notice", "release", "--organizer", "acme")
-        await until(lambda: machine.mails("person1@"), "the released mail")
+        await until(lambda: machine.mails("person1@"), "the ticket")
+        async with machine.public() as http:
+            assert (await http.get(f"/v1/registrations/{order['link']}/invoices")).json()["items"] == []
 
 
 async def test_a_superseded_server_names_the_payment_and_invoice_of_a_lost_order(tmp_path):
