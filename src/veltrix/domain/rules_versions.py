@@ -177,6 +177,7 @@ class Fix(Enum):
     VAT_CORRECTIONS = 14, "corrected VAT rates in the journal and on invoices"
     REAL_REFUNDS = 14, "no refunds of real money to test cards"
     POSTPONEMENT = 14, "postponing without a date, and moving an unattended event for 90 days"
+    INVOICES_NAME_SLOTS = 14, "invoices that name each workshop and its day"
     MESSAGES_FOLLOW_EVENT = 14, "scheduled messages that move with their event"
     OCCURRENCE_SPANS_SLOTS = 14, "dates of a series that start with their first slot"
 

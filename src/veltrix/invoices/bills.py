@@ -50,6 +50,7 @@ from veltrix.domain.rules.billing import (
 )
 from veltrix.domain.rules.bridge.accounts import charged_order
 from veltrix.domain.rules.invoices import is_billable
+from veltrix.domain.rules_versions import Fix
 from veltrix.formatting.formats import local_day
 from veltrix.invoices import bills_legacy
 from veltrix.invoices.content import invoice_request_deadline_ms
@@ -63,7 +64,8 @@ _DATE_CHARS: Final = len("2031-03-18")
 class Bill:
     """The current charges and the issued documents of one order."""
 
-    def __init__(self, order: str, parts: OrderParts, *, has_journal: bool) -> None:
+    def __init__(self, order: str, parts: OrderParts, *, has_journal: bool, names_slots: bool) -> None:
+        self._names_slots = names_slots
         self.order = order
         self.parts = parts
         self.all_parts = [parts.billing, *parts.others]
@@ -294,7 +296,12 @@ class Bill:
             as_sample = self.registration.has_sample_invoice
             billing_charges, *others = (
                 charged_to(
-                    self.order, part.cached_event.event, part.registration, language, as_sample=as_sample
+                    self.order,
+                    part.cached_event.event,
+                    part.registration,
+                    language,
+                    as_sample=as_sample,
+                    names_slots=self._names_slots,
                 )
                 for part in self.all_parts
             )
@@ -337,8 +344,12 @@ class Bills:
     async def load(self, registration: Registration, order: str) -> Bill:
         """Load the bill of `order`, which must be one of the registration's orders."""
         parts = await self.finder.parts(registration, order)
+        partition = parts.billing.cached_event.partition
         return Bill(
-            order, parts, has_journal=await self._gateway.has_journal(parts.billing.cached_event.partition)
+            order,
+            parts,
+            has_journal=await self._gateway.has_journal(partition),
+            names_slots=await self._gateway.has_rules(partition, Fix.INVOICES_NAME_SLOTS.since),
         )
 
     async def is_invoiced_elsewhere(self, registration: Registration) -> bool:

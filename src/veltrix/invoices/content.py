@@ -312,8 +312,8 @@ def day_of(day: str, texts: InvoiceTexts, language: str) -> str:
 def title_of(line: InvoiceLine, texts: InvoiceTexts, language: str) -> str:
     """Return a line's title, with its date if it has one, and marked as a fee if the money was retained."""
     title = line.title
-    if line.day is not UNSET:
-        title = f"{title}, {day_of(line.day, texts, language)}"
+    if day := line.slot_day or line.day:
+        title = f"{title}, {day_of(day, texts, language)}"
     if not line.kept:
         return title
     # The fee is for a change to a cheaper ticket, for a cancellation whose refund the organizer has yet to

@@ -6,6 +6,8 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
+from tests.support.invoices.business import ADDRESS, invoicing_platform, post_payment, request_invoice
+from tests.support.invoices.electronic import xml_documents
 from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.platform import EVENT, order_body, running_platform
@@ -42,6 +44,22 @@ async def test_an_unpaid_order_has_the_date_and_a_cancelled_table_is_one_line():
         assert "1 May 2031" in await fetch_page_text(platform, f"/r/{link}")
         await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
         assert (await fetch_page_text(platform, f"/r/{link}")).count("Table for 8") == 1
+
+
+async def test_new_invoices_name_each_workshop_and_its_day_and_issued_ones_stay():
+    taxed = [category | {"tax_percent": 19} for category in SUMMIT["categories"]]
+    async with invoicing_platform(rules_version=13, **SUMMIT | {"categories": taxed}) as (platform, event):
+        order = (await platform.register(event, SUMMIT_ORDER)).json()["registration"]["id"]
+        await request_invoice(platform, order, ADDRESS)
+        (issued,) = await xml_documents(platform, order)
+        await platform.adopt_newest_rules()
+        await post_payment(platform, order, 86_000)
+        assert await xml_documents(platform, order) == [issued]
+        await request_invoice(platform, order, ADDRESS | {"name": "Another Company"})
+        _, credit_note, replacement = await xml_documents(platform, order)
+        assert issued.count(b"Time slot") == credit_note.count(b"Time slot") == 1
+        assert re.findall(r"(\w+), 5\sApril\s2031<", replacement.decode()) == ["Soldering", "Welding"]
+        assert b"Time slot" not in replacement
 
 
 async def test_the_console_names_workshops_and_merges_price_steps():

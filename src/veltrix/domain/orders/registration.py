@@ -315,6 +315,8 @@ class InvoiceLine:
     """The event id, on lines of other registrations (since rules 11)."""
     downgrade: bool | UnsetType = UNSET
     """Whether the line is a fee for a change to a cheaper ticket (since rules 11)."""
+    slot_day: str | UnsetType = UNSET
+    """The date of an add-on's time slot (since rules 14)."""
 
 
 @dataclass(frozen=True, slots=True)

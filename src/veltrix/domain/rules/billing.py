@@ -16,12 +16,15 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import Account, Pot, RefundStatus, TicketCharge
 from veltrix.domain.accounts.amounts import split_proportionally
 from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.local_times import local_time
 from veltrix.domain.money.allocation import is_charged, settle
 from veltrix.domain.money.invoicing import InvoiceCharges, part_prices, spans_other_registrations
 from veltrix.domain.money.orders import order_of_holder
 from veltrix.domain.money.vat import type_as_sold
+from veltrix.domain.naming import ticket_title
 from veltrix.domain.orders.registration import Invoice, InvoiceLine, Registration
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, order_of_invoice
+from veltrix.domain.slots.timetable import Slot, find_slot
 
 
 def invoices_of(registration: Registration, order: str) -> list[Invoice]:
@@ -69,31 +72,27 @@ def is_invoiced(registration: Registration, order: str) -> bool:
 
 
 def charged_to(
-    order: str, event: Event, registration: Registration, language: str, *, as_sample: bool = False
+    order: str,
+    event: Event,
+    registration: Registration,
+    language: str,
+    *,
+    as_sample: bool = False,
+    names_slots: bool = False,
 ) -> InvoiceCharges:
     """Return the invoice lines of an order in one registration, and how much of them is paid.
 
     For example, three €20 tickets of which one was cancelled for a €5 fee give the lines "2 at €20" and "1 at
     €5, retained". The holder's free tickets are listed too. Charges paid with test money appear only if
-    `as_sample` is true.
+    `as_sample` is true. `names_slots` stands for `Fix.INVOICES_NAME_SLOTS`, and affects no amount.
     """
     account = _settled_account(event, registration)
     is_event_cancelled = event.status is EventStatus.CANCELLED
     account = account if as_sample else account.without_test_payments()
     charges = [charge for charge in account.charges if charge.order == order]
-    # Free tickets have no stored charge, so add one of zero to the current holder's order.
-    # `rates` are (VAT rate, weight) pairs: here, the whole amount is taxed at 0%.
     if order == account.order and not is_event_cancelled:
-        charges += [
-            TicketCharge(
-                ticket.number, order, Pot.PRICE, amount_minor=0, category=ticket.category, rates=((0, 1),)
-            )
-            for ticket in registration.seats
-            if ticket.part_of is UNSET  # a group ticket is listed once, not for each member
-            and not ticket.price_minor
-            and not ticket.covered_minor  # not a priced ticket that was given away or paid elsewhere
-            and is_charged(registration, ticket)
-        ]
+        charges += _free_charges(order, registration)
+    slot_keys = {ticket.number: ticket.slot for ticket in registration.seats if names_slots}
     downgraded_numbers = {
         ticket.number
         for ticket in registration.seats
@@ -108,7 +107,7 @@ def charged_to(
     # A charge's `seat` is its ticket's number. Its `pot` says whether it is a price, a fee, or money that
     # the organizer has yet to keep or refund.
     for charge in sorted(charges, key=lambda charge: charge.seat):
-        for line in _lines_of(event, charge, language):
+        for line in _lines_of(event, charge, find_slot(event.spec, slot_keys.get(charge.seat)), language):
             if charge.pot is Pot.PRICE and not is_event_cancelled:
                 price_line = (
                     replace(line, category=invoiced_types[charge.seat])
@@ -133,6 +132,21 @@ def _paid_by_ticket(account: Account, charges: list[TicketCharge]) -> tuple[tupl
         for funds in account.funds
         if (funds.seat, funds.order, funds.pot) in claims
     )
+
+
+def _free_charges(order: str, registration: Registration) -> list[TicketCharge]:
+    """Return a charge of zero for each free ticket, for which none is stored."""
+    # `rates` are (VAT rate, weight) pairs: here, the whole amount is taxed at 0%.
+    return [
+        TicketCharge(
+            ticket.number, order, Pot.PRICE, amount_minor=0, category=ticket.category, rates=((0, 1),)
+        )
+        for ticket in registration.seats
+        if ticket.part_of is UNSET  # a group ticket is listed once, not for each member
+        and not ticket.price_minor
+        and not ticket.covered_minor  # not a priced ticket that was given away or paid elsewhere
+        and is_charged(registration, ticket)
+    ]
 
 
 def refunded_charges_minor(order: str, registration: Registration) -> int:
@@ -168,7 +182,7 @@ def _as_retained_line(line: InvoiceLine, pot: Pot) -> InvoiceLine:
     return replace(line, worth_minor=worth_minor, kept=True, undecided=pot is not Pot.FEE or UNSET)
 
 
-def _lines_of(event: Event, charge: TicketCharge, language: str) -> list[InvoiceLine]:
+def _lines_of(event: Event, charge: TicketCharge, slot: Slot | None, language: str) -> list[InvoiceLine]:
     """Return the lines of a charge, one for each part with its own tax rate, without ticket numbers.
 
     For example, a €100 ticket that includes €30 of catering gives lines of €70 and €30.
@@ -183,7 +197,7 @@ def _lines_of(event: Event, charge: TicketCharge, language: str) -> list[Invoice
             for tax_bp, part_minor in parts.items()
         ]
     ticket_type = type_as_sold(event, ticket_type, charge.rates)
-    title = ticket_type.title.best(language)
+    title = ticket_title(event.spec, ticket_type, slot, language)
     worth_minor = UNSET if ticket_type.worth_minor is None else min(ticket_type.worth_minor, price_minor)
     lines = [
         InvoiceLine(f"{title} – {part.title.best(language)}", type_key, (), part_minor, part.rate_bp)
@@ -195,4 +209,7 @@ def _lines_of(event: Event, charge: TicketCharge, language: str) -> list[Invoice
         lines.insert(
             0, InvoiceLine(title, type_key, (), rest_minor, ticket_type.tax_bp, worth_minor=worth_minor)
         )
-    return lines
+    if slot is None or ticket_type.addon_to is None:
+        return lines
+    day = local_time(slot.starts_ms, event.spec.time_zone).partition("T")[0]
+    return [replace(line, slot_day=day) for line in lines]

@@ -77,6 +77,7 @@ class _Draft:
     prefix: str
     """The prefix of the invoice number."""
     language: str
+    names_slots: bool
     recipient: EncryptedPayload | UnsetType = UNSET
     """The encrypted invoice recipient. If unset, the recipient of the previous document is used."""
     other_charges: InvoiceCharges = InvoiceCharges()  # noqa: RUF009 - it is immutable
@@ -114,6 +115,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
         order=body.order or "",
         prefix=body.prefix,
         language=body.language,
+        names_slots=context.has(Fix.INVOICES_NAME_SLOTS),
         recipient=body.box,
         other_charges=other_charges,
         due_ms=due_ms,
@@ -193,6 +195,7 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
     if stored is not None and len(stored.invoices or ()) > len(after.invoices or ()):
         after.invoices = stored.invoices  # an earlier fact of this decision issued them
         after.invoice_wish = stored.invoice_wish
+    names_slots = rules_version >= Fix.INVOICES_NAME_SLOTS.since
     for order in invoiced_orders(after):
         if has_shared_invoice(after, order):
             continue
@@ -206,7 +209,7 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
         shows_reversed_payment = fact.reason == PAYMENT_REVERSED and any(
             is_wrongly_marked_paid(invoice, charged.paid_for(invoice, invoices)) for invoice in invoices
         )
-        draft = _Draft(order, last_document.prefix, last_document.language)
+        draft = _Draft(order, last_document.prefix, last_document.language, names_slots)
         is_sale_undone = (fact.reason == PAYMENT_REVERSED or not invoices or after.is_test) and not total_of(
             charged.lines
         )
@@ -216,7 +219,7 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
                 _add_credit_note(event, after, now_ms, draft, invoice)
         elif is_outdated or shows_reversed_payment:
             _correct(event, after, now_ms, draft)
-    _issue_requested(event, after, now_ms)
+    _issue_requested(event, after, now_ms, names_slots=names_slots)
 
 
 def is_billable(registration: Registration) -> bool:
@@ -229,7 +232,7 @@ def is_billable(registration: Registration) -> bool:
     return registration.status is RegistrationStatus.CONFIRMED
 
 
-def _issue_requested(event: EventState, after: Registration, now_ms: int) -> None:
+def _issue_requested(event: EventState, after: Registration, now_ms: int, *, names_slots: bool) -> None:
     """Issue the invoice requested at registration, if all of the order's tickets are in `after`."""
     request = after.invoice_wish
     order = order_awaiting_invoice(after)
@@ -240,7 +243,9 @@ def _issue_requested(event: EventState, after: Registration, now_ms: int) -> Non
     lines, paid_minor, _ = charged_to(order, event.event, after, request.language)
     # A buyer who asked for a receipt gets it only once everything is paid.
     if total_of(lines) and not (request.receipt and paid_minor < total_of(lines)):
-        _issue(event, after, now_ms, _Draft(order, request.prefix, request.language, request.box))
+        _issue(
+            event, after, now_ms, _Draft(order, request.prefix, request.language, names_slots, request.box)
+        )
 
 
 def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
@@ -277,7 +282,8 @@ def _add_invoice(
     spec = event.event.spec
     order = draft.order
     earlier_documents = invoices_of(after, order)
-    charged = charged_to(order, event.event, after, draft.language).without(other_tickets)
+    charged = charged_to(order, event.event, after, draft.language, names_slots=draft.names_slots)
+    charged = charged.without(other_tickets)
     other_charges = draft.other_charges.without(other_tickets)
     lines, starts, ends = _with_service_days(
         charged.lines, other_charges.lines, service_time(spec, after), earlier_documents
