@@ -79,9 +79,9 @@ async def test_a_conference_takes_few_fields_and_words(tab):
         await walkthrough.complete_dialog("Add question", {".label": "T-shirt size", ".each": True})
         await tab.follow("Tickets")
         await walkthrough.fill_and_count("Tickets")
-        # Edit the reduced ticket, then add two extras (`x`) and an access code (`c`).
+        # Add a ticket (`t`), two extras (`x`) and an access code (`c`).
         for name, query, values in (
-            ("Student", "edit=t-reduced", {".title": "Student", ".price": "89"}),
+            ("Student", "add=t", {".title": "Student", ".price": "89"}),
             ("Rust", "add=x", {".title": "Workshop Rust", ".price": "69", ".seats": "20"}),
             ("Go", "add=x", {".title": "Workshop Go", ".price": "69", ".seats": "20"}),
             ("Code", "add=c", {".code": "SPEAKER", ".kind": "free", ".only": "regular"}),
