@@ -54,6 +54,7 @@ class StripeDouble(Double):
 
     name = "stripe"
     endpoint_status = "enabled"
+    endpoint_description = None
     endpoint_version = "2026-09-30.endive"
     endpoint_events = ("*",)
     account_id = "acct_1Acme"
@@ -188,6 +189,8 @@ class StripeDouble(Double):
                 if stored.state != "open":
                     raise Refused(400, {"error": {"param": "session"}})
                 stored.state = "expired"
+                if self.payment_id(stored).startswith("chk_"):  # only the account check depends on it
+                    self._send_webhook("checkout.session.expired", self._session(stored))
                 return self._session(stored)
             case "POST", "refunds":
                 return self._refund_object(self._refund(request.sent))
@@ -209,17 +212,22 @@ class StripeDouble(Double):
                 return {"id": self.account_id, "business_profile": {"name": "Acme"}}
         return (
             self._webhooks(request)
-            if request.path_segments == ["webhook_endpoints"]
+            if request.path_segments[0] == "webhook_endpoints"
             else self._handle_accounting(request)
         )
 
     def _webhooks(self, request):
+        if request.method == "DELETE":
+            self.endpoint, self.signing_secret = "", f"{self.signing_secret}_next"
+            return {"id": "we_1", "deleted": True}
         if request.method == "POST":
-            self.endpoint = request.sent["url"]
+            self.endpoint, self.endpoint_description = request.sent["url"], request.sent["description"]
             self.endpoint_events = [
                 event for name, event in request.sent.items() if name.startswith("enabled_events")
             ]
         endpoint = {
+            "id": "we_1",
+            "description": self.endpoint_description,
             "url": self.endpoint,
             "status": self.endpoint_status,
             "api_version": self.endpoint_version,

@@ -35,8 +35,8 @@ _REQUEST_HEADERS: Final = (
     "last-event-id", "prefer", "traceparent", "tracestate",
 )  # fmt: skip
 _RESPONSE_HEADERS: Final = (
-    "etag", "idempotency-key", "idempotent-replayed", "location", "preference-applied", "retry-after",
-    "x-trace-id",
+    "etag", "idempotency-key", "idempotent-replayed", "ignored-fields", "location", "preference-applied",
+    "retry-after", "x-trace-id",
 )  # fmt: skip
 _METHODS: Final = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")
 _REMEDIES: Final = {

@@ -6,6 +6,7 @@ problem that the organizer must resolve, such as money that is unaccounted for.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -100,8 +101,14 @@ def check_account(
     With --json, prints the report with its transcript. Exit code 1 if a step has failed or is waiting.
     """
     from veltrix.cli.common.output import print_json, print_text
+    from veltrix.domain import limits
 
     report = request_json("POST", "/v1/payment-account/check" + ("/continue" if resume else ""), url, key)
+    while not report["test"] and ("test_webhook", "wait") in [
+        (step["name"], step["reason"]) for step in report["steps"]
+    ]:
+        time.sleep(limits.RETRY_MIN_S)  # for the webhook; the server gives up after a minute
+        report = request_json("POST", "/v1/payment-account/check/continue", url, key)
     if as_json:
         print_json(report)
     else:

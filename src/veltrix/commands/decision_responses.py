@@ -210,6 +210,9 @@ class DecisionResponses:
             registration = await self._queries.registration(decision.subject)
             if registration is None:
                 raise Problem("unknown_registration")
+            # Clients read the codes with an empty patch. Without a later change, the holder is the same.
+            if decision.kind == "change_answers" and registration.changed_ms < decision.log_time_ms:
+                ticket_signer = self._signer
         registration_body = add_details(registration_out(registration, ticket_signer), registration)
         add_balance = add_organizer_balance if api_key else add_holder_balance
         add_balance(registration_body, (await self._event_cache.find(registration.event)).event, registration)

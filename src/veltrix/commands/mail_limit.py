@@ -196,6 +196,8 @@ class MailLimit:
         if not self._applies_to(envelope):
             return
         command = envelope.body
+        if isinstance(command, ChangeAnswers) and command.difference:
+            return  # no mail follows
         if isinstance(command, IssueInvoice) and registration.invoices:
             buyer = buyer_in(registration, command.order or order_of(registration))
             emails = await self._emails(event.id, [None if buyer is None else buyer.box])

@@ -59,7 +59,9 @@ class FactKind(StrEnum):
     REGISTRATION_CHANGED = "registration.changed"
     """Names, answers or money changed. With the reason `refund_progress`, a refund began or ended without
     being sent. With `account_settled`, VAT was corrected, or the unpaid charges for a cancelled event were
-    removed. With `test_payment`, money that was paid with a test key was taken out of the books."""
+    removed. With `test_payment`, money that was paid with a test key was taken out of the books. With
+    `private`, only metadata or the form version changed. With `consent_withdrawn`, the contact unsubscribed
+    from news."""
     SEAT_CHECKED_IN = "seat.checked_in"
     """A ticket was checked in."""
     SEAT_CHECK_IN_UNDONE = "seat.check_in_undone"
@@ -159,6 +161,12 @@ OPEN_APPLICATIONS: Final = "open_applications"
 
 ERASURE: Final = "erasure"
 """The reason of a change that only removed an erased attendee. It leads to no notice."""
+
+PRIVATE_CHANGE: Final = "private"
+"""The reason of a change that concerns only the organizer, such as new metadata. It leads to no notice."""
+
+CONSENT_WITHDRAWN: Final = "consent_withdrawn"
+"""The reason of a change because the contact unsubscribed from news. It leads to no notice."""
 
 CLOCK_CORRECTED: Final = "clock"
 """The reason of a hold's new deadline, which is earlier, because a wrong clock had set the old one."""

@@ -711,6 +711,7 @@ EARLIER_EVENTS_SHOWN: Final = 30
 PAST_ATTENDEES_COUNTED_MAX: Final = 5_000  # registrations that are compared to count people before sending
 PAST_ATTENDEE_COUNT_TTL_S: Final = 60.0
 PAST_ATTENDEES_BATCH_SIZE: Final = 50
+CONSENT_REVIEW_PAUSE_MS: Final = 120_000  # so that one review covers the many unsubscriptions after a mailing
 
 # -- members, sign-in and API keys ---------------------------------------------------------------
 SIGN_IN_LINK_S: Final = 15 * 60
@@ -908,6 +909,7 @@ WEBHOOK_SECRETS_MAX: Final = 4
 WEBHOOK_OVERLAP_S: Final = 24 * 3_600
 WEBHOOK_OVERLAP_MAX_S: Final = 30 * 24 * 3_600
 ENDPOINTS_PER_ORGANIZER_MAX: Final = 50
+IGNORED_FIELDS_NAMED_MAX: Final = 50  # so that the header fits the buffers of proxies
 CHANGES_POLL_S: Final = 0.1  # while a strong read of the changes waits for facts to be published
 FACTS_SCANNED_MAX: Final = 2_000
 FACTS_CURSOR_MAX_CHARS: Final = 6_000

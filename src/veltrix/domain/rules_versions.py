@@ -23,6 +23,7 @@ from veltrix.domain.commands import (
     Approve,
     BeginRefund,
     Cancel,
+    ChangeAnswers,
     ChangeEvent,
     ChangeSeats,
     ChooseAddOn,
@@ -39,6 +40,7 @@ from veltrix.domain.commands import (
     RecordPayment,
     RecordRefund,
     Register,
+    RemoveAttendee,
     ReturnMoney,
     ReversePayment,
     SettleAccount,
@@ -86,6 +88,7 @@ class Since:
     CODES_SKIP_GROUPS: Final = 14
     CATEGORY_LISTS: Final = 14  # messages and bulk actions can select several ticket types
     REBOOKING_KEEPS_HOLDERS: Final = 14  # a transferred seat of a group ticket stays transferred
+    COMPARED_DATA: Final = 14  # a change of personal data says whether the person would notice it
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
@@ -104,6 +107,8 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     ErasePerson: {"applications": 12},
     RecordPayment: {"device": 12, "test": 13, "recovered": 14},
     IssueInvoice: {"others_paid_by_ticket": 14},
+    ChangeAnswers: {"difference": Since.COMPARED_DATA},
+    RemoveAttendee: {"withdraws_consent": 14},
     SettleAccount: {"test_payment": 13},
     ReversePayment: {"device": 12},
     RecordRefund: {"device": 12, "only_seats": 12},

@@ -303,7 +303,7 @@ class EventOperations:
         )
         page = views[:limit]
         next_cursor = encode_cursor("events", cursor_scope, page[-1].event.id) if len(views) > limit else None
-        return EventPage([await self._event_out(view, full=True) for view in page], next_cursor)
+        return EventPage([await self.event_out(view, full=True) for view in page], next_cursor)
 
     async def _with_metadata(
         self, wanted: EventQuery, after: str, limit: int, name: str, value: str
@@ -341,7 +341,7 @@ class EventOperations:
             part.strip().removeprefix(b"W/") for part in if_none_match.split(b",")
         ]:
             return HttpResponse(304, headers=headers, private=False)
-        response = json_response(await self._event_out(view, full=is_organizer), headers=headers)
+        response = json_response(await self.event_out(view, full=is_organizer), headers=headers)
         response.private = False
         return response
 
@@ -397,7 +397,10 @@ class EventOperations:
         event = view.event
         if accepted_versions is not None and event.version not in accepted_versions:
             raise Problem("precondition_failed")
-        command = await self._change_command(request, cached_event, view, build_patch(editable_fields(event)))
+        patch = build_patch(editable_fields(event))
+        command = await self._change_command(
+            request, cached_event, view, patch, versions_form=route != _CHANGE_ROUTE
+        )
         envelope = self._submitter.envelope(identity, cached_event, command, content)
         response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
         # Notify the series, unless the series itself made this request.
@@ -406,15 +409,23 @@ class EventOperations:
         return response
 
     async def _change_command(
-        self, request: HttpRequest, cached_event: CachedEvent, view: EventView, patch: dict[str, Any]
+        self,
+        request: HttpRequest,
+        cached_event: CachedEvent,
+        view: EventView,
+        patch: dict[str, Any],
+        *,
+        versions_form: bool,
     ) -> ChangeEvent:
-        """The command for a merge patch. Raises `Problem` if the patched event is invalid."""
+        """The command for a merge patch, or a `Problem`. `versions_form` raises a changed form's version."""
         event = view.event
         try:
             merged_body = msgspec.convert(merge_patch(editable_fields(event), patch), EventIn)
         except msgspec.ValidationError as error:
             raise invalid_body(parse_msgspec_error(str(error))) from None
         spec, faults = parse_event_spec(merged_body, cached_event.hashes, event.spec)
+        if versions_form and spec.form != event.spec.form:
+            spec = replace(spec, form=replace(spec.form, version=spec.form.version + 1))
         old_series = event.spec.series
         spec = replace(
             spec,
@@ -579,7 +590,7 @@ class EventOperations:
         envelope = self._submitter.envelope(identity, cached_event, command, fingerprint_content((route,)))
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
-    async def _event_out(self, view: EventView, *, full: bool) -> EventOut:
+    async def event_out(self, view: EventView, *, full: bool) -> EventOut:
         hashes = None
         if full and any(code.encrypted for code in view.event.spec.access_codes):
             hashes = (await self._event_cache.find(view.event.id)).hashes

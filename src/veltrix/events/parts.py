@@ -1,4 +1,4 @@
-"""Adds, reads, changes and removes a single ticket type, access code or question of an event.
+"""Reads an event's ticket types, access codes and questions, and changes them one at a time.
 
 Each change becomes a merge patch with the whole list, so it is validated and decided like any other change of
 the event, and has the event's ETag.
@@ -18,7 +18,7 @@ from veltrix.events.operations import EventOperations
 from veltrix.ports.access import Scope
 from veltrix.records.locks import Locks
 from veltrix.schemas.access_codes import CODE_ID_CHARS, AccessCodeIn, AccessCodeOut
-from veltrix.schemas.events import CategoryIn, CategoryOut, QuestionIn, QuestionOut
+from veltrix.schemas.events import CategoryIn, CategoryOut, EventOut, QuestionIn, QuestionOut
 from veltrix.web.form_merging import merge_patch
 from veltrix.web.operations import EVENTS, BodySchema, Idempotency, Operation
 from veltrix.web.problems import Problem
@@ -45,11 +45,26 @@ class _EditableList:
     response_type: type
     example: Json
 
+    @property
+    def path(self) -> str:
+        return "/v1/events/{event}/" + self.field.replace("_", "-")
+
+    def list_operation(self, name: str) -> Operation:
+        return Operation(
+            "GET",
+            self.path,
+            name,
+            f"List {self.noun}s",
+            EVENTS,
+            scope=Scope.READ,
+            returns=f"The {self.noun}s",
+            problems=("unknown_event",),
+        )
+
     def operation(self, method: str) -> Operation:
         """Return the decorator that routes and documents one HTTP method of this list."""
         verb = _VERBS[method]
         is_change = method != "GET"
-        path = "/v1/events/{event}/" + self.field.replace("_", "-")
         bodies = {
             "POST": (BodySchema(self.request_type, example=self.example),),
             "PATCH": tuple(
@@ -59,7 +74,7 @@ class _EditableList:
         entry = BodySchema(self.response_type, meaning=f"The {self.noun}")
         return Operation(
             method,
-            path if method == "POST" else f"{path}/{{{self.path_parameter}}}",
+            self.path if method == "POST" else f"{self.path}/{{{self.path_parameter}}}",
             verb + self.request_type.__name__.removesuffix("In"),  # the operation id, such as addQuestion
             f"{verb.title()} a {self.noun}",
             EVENTS,
@@ -91,11 +106,9 @@ class _EditableList:
             raise Problem("not_found")
         return entry
 
-    def patch(self, event: Json, entries: list[Json]) -> Json:
-        """The merge patch that gives the event these entries. Changed questions need a new form version."""
-        if self is not _QUESTIONS:
-            return {self.field: entries}
-        return {"form": {self.field: entries, "version": event["form"]["version"] + 1}}
+    def patch(self, entries: list[Json]) -> Json:
+        """The merge patch that gives the event these entries."""
+        return {"form": {self.field: entries}} if self is _QUESTIONS else {self.field: entries}
 
 
 _TICKET_TYPES: Final = _EditableList(
@@ -128,6 +141,20 @@ _QUESTIONS: Final = _EditableList(
 _BY_FIELD: Final = {part.field: part for part in (_TICKET_TYPES, _CODES, _QUESTIONS)}
 
 
+class CategoryList(msgspec.Struct):
+    """An event's ticket types, including the hidden ones."""
+
+    items: list[CategoryOut]
+    next_cursor: str | None = None
+
+
+class AccessCodeList(msgspec.Struct):
+    """An event's access codes, without the single-use codes of batches."""
+
+    items: list[AccessCodeOut]
+    next_cursor: str | None = None
+
+
 class EventPartOperations:
     def __init__(self, events: EventOperations, locks: Locks) -> None:
         self._events = events
@@ -145,6 +172,14 @@ class EventPartOperations:
         key, entry = part.entries(msgspec.json.decode(response.body)).popitem()
         location = f"{request.scope['path']}/{key}".encode()
         return json_response(entry, 201, [*response.headers, (b"location", location)])
+
+    @_TICKET_TYPES.list_operation("listCategories")
+    async def list_ticket_types(self, request: HttpRequest, _cached_event: CachedEvent) -> CategoryList:
+        return CategoryList((await self._read_event(request)).categories)
+
+    @_CODES.list_operation("listAccessCodes")
+    async def list_codes(self, request: HttpRequest, _cached_event: CachedEvent) -> AccessCodeList:
+        return AccessCodeList((await self._read_event(request)).access_codes or [])
 
     @_TICKET_TYPES.operation("GET")
     @_CODES.operation("GET")
@@ -169,6 +204,9 @@ class EventPartOperations:
         response = await self._submit(request, cached_event, None)
         return HttpResponse(204, headers=response.headers) if response.status == HTTPStatus.OK else response
 
+    async def _read_event(self, request: HttpRequest) -> EventOut:
+        return await self._events.event_out(await self._events.load_view(request), full=True)
+
     async def _submit(
         self, request: HttpRequest, cached_event: CachedEvent, body: Json | None
     ) -> HttpResponse:
@@ -187,7 +225,7 @@ class EventPartOperations:
                 del entries[key]
             else:
                 pointer = f"{'/form' if part is _QUESTIONS else ''}/{part.field}/{list(entries).index(key)}"
-            return part.patch(event, list(entries.values()))
+            return part.patch(list(entries.values()))
 
         route = f"{request.method} {part.field}"
         try:

@@ -43,6 +43,7 @@ class WorkKind(StrEnum):
     BOUNCES = "bounces"
     SERIES = "series"
     ANSWER_FILE = "answer_file"
+    CONSENT = "consent"
     REACTION = "reaction"
     WALLET_PASS = "wallet_pass"  # noqa: S105 - a ticket in a phone's wallet
 
@@ -63,6 +64,7 @@ DOCUMENT_KINDS: Final = {
     WorkKind.INVOICE_DELETION: "invoice_key",
     WorkKind.INVITATION: "invitation-review",
     WorkKind.BOUNCES: "bounce_inbox",
+    WorkKind.CONSENT: "consent_review",
     WorkKind.ANSWER_FILE: "answer_file",
     WorkKind.REACTION: "reaction_backlog",
     WorkKind.SERIES: "series",

@@ -23,6 +23,8 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
+from veltrix.domain.identifiers import REGISTRATION, is_id
+from veltrix.domain.notices import person_erased_by
 from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.change_webhooks import ChangeEvent, changes_of, encode_fact_change, encode_record_change
 from veltrix.encoding.public_facts import encode_public_fact, is_public
@@ -70,6 +72,8 @@ class _Entry(NamedTuple):
     source: int
     position: int
     webhook_body: bytes
+    erased: tuple[str, str] | None = None
+    """The event and the person, if the change is an erasure."""
 
 
 class ChangeListOperations:
@@ -138,9 +142,12 @@ class ChangeListOperations:
         # Merge the sources: hold the next entry of each, and repeatedly take the oldest.
         source_by_next_entry = {entry: source for source in sources if (entry := await anext(source, None))}
         changes = list[ChangeEvent]()
+        erased_people = list[tuple[str, str]]()
         while source_by_next_entry and len(changes) < limit:
             oldest = min(source_by_next_entry)
             changes.append(msgspec.json.decode(oldest.webhook_body, type=ChangeEvent))
+            if oldest.erased and request.organizer_key.can_access_event(oldest.erased[0]):
+                erased_people.append(oldest.erased)
             cursor.advance(oldest.source, oldest.position)
             source = source_by_next_entry.pop(oldest)
             if entry := await anext(source, None):
@@ -151,7 +158,9 @@ class ChangeListOperations:
             if request.organizer_key.can_access_event(change.data.event or change.subject)
         ]
         resume_cursor = encode_feed_cursor(cursor)
-        registrations = await self._registrations(visible_changes) if "expand" in query else UNSET
+        registrations = (
+            await self._registrations(visible_changes, erased_people) if "expand" in query else UNSET
+        )
         return ChangePage(
             visible_changes, resume_cursor if source_by_next_entry else None, resume_cursor, registrations
         )
@@ -244,17 +253,33 @@ class ChangeListOperations:
                             if index
                             else encode_public_fact(numbered_fact, base_url)
                         )
-                        yield _Entry(numbered_fact.log_time_ms, source_index, position, body)
+                        yield _Entry(
+                            numbered_fact.log_time_ms,
+                            source_index,
+                            position,
+                            body,
+                            person_erased_by(numbered_fact.fact),
+                        )
             after_seq = facts[-1].seq
             read_size = min(2 * read_size, limit)
 
-    async def _registrations(self, changes: Sequence[ChangeEvent]) -> list[RegistrationOut]:
-        """Return the registrations that these changes refer to, except for deleted ones."""
-        by_event = defaultdict[str, list[Registration]](list)
-        for registration_id in sorted(
-            {change.data.registration.id for change in changes if change.data.registration}
+    async def _registrations(
+        self, changes: Sequence[ChangeEvent], erased_people: Sequence[tuple[str, str]]
+    ) -> list[RegistrationOut]:
+        """Return the registrations that changed or had data of erased people, except for deleted ones."""
+        affected = {
+            (change.data.event, change.data.registration.id) for change in changes if change.data.registration
+        }
+        for event_id, subject, is_certain in (
+            await self._queries.mentions(erased_people) if erased_people else ()
         ):
-            if registration := await self._queries.registration(registration_id):
+            if is_certain and is_id(REGISTRATION, subject):
+                affected.add((event_id, subject))
+        by_event = defaultdict[str, list[Registration]](list)
+        for registration_id in sorted({subject for _, subject in affected}):
+            registration = await self._queries.registration(registration_id)
+            # A refused command can name a registration of another event.
+            if registration and (registration.event, registration_id) in affected:
                 by_event[registration.event].append(registration)
         return [
             row

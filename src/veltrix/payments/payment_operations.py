@@ -16,7 +16,13 @@ from veltrix.domain.commands import RecordRefund
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import PaymentLine, Statement, statement_of
-from veltrix.payments.online.operations import OnlinePaymentOperations, PaymentShown, RefundBody, RefundOut
+from veltrix.payments.online.operations import (
+    OnlinePaymentOperations,
+    PaymentList,
+    PaymentShown,
+    RefundBody,
+    RefundOut,
+)
 from veltrix.payments.online.records import RefundReason, Stage
 from veltrix.payments.operations import check_refunded_ticket
 from veltrix.ports.access import Scope
@@ -38,6 +44,22 @@ class PaymentOperations:
         self._online = online
         self._registrations = registrations
         self._gateway = gateway
+
+    @Operation(
+        "GET",
+        "/v1/registrations/{ref}/payments",
+        "listRegistrationPayments",
+        "List the payments of a registration",
+        ORGANIZER,
+        "`listPayments` has those of a whole event.",
+        scope=Scope.READ,
+        returns="The payments with their refunds",
+        problems=(*REGISTRATION_READ_ERRORS, "organizers_only"),
+    )
+    async def list_payments(self, access: RegistrationAccess) -> PaymentList:
+        statement = statement_of(access.cached_event.event, access.registration)
+        newest_first = [await self.read(access, line.payment.id) for line in reversed(statement.payments)]
+        return PaymentList(newest_first, next_cursor=None)
 
     @Operation(
         "GET",

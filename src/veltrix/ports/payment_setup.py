@@ -48,7 +48,7 @@ class PaymentSetup(Protocol):
 
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
         """Register a webhook and return its signing secret, or "" if the provider needs none or already
-        has a webhook for this URL.
+        has a webhook for this URL. If `account` has no signing secret, Veltrix's own webhook is replaced.
         """
         ...
 

@@ -23,7 +23,7 @@ from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, ChangeAnswers, Command, Transfer
+from veltrix.domain.commands import Actor, ChangeAnswers, Command, DataDifference, Transfer
 from veltrix.domain.events.event import Form, QuestionScope
 from veltrix.domain.events.questions import is_asked, skipped_questions
 from veltrix.domain.languages import tag_of
@@ -252,10 +252,14 @@ class CorrectionOperations:
         person = self._apply_changes(body, old_person, access, form_version if answers_changed else None)
         if not same_email(person.email, old_person.email):
             return await self._build_correction(person, form_version, access, request)
-        payload = await self._encrypt(person, form_version, access, request)
+        payload, difference = await self._compare_and_encrypt(
+            decrypted.person, person, form_version, access, request
+        )
         # Without changed answers, the form version cannot be outdated.
         checked_version = form_version if answers_changed else form.version
-        return ChangeAnswers(access.registration.id, access.registration.person, payload, checked_version)
+        return ChangeAnswers(
+            access.registration.id, access.registration.person, payload, checked_version, difference
+        )
 
     async def _accept_answers(
         self, body: ChangeBody, access: RegistrationAccess, request: RequestIdentity, data: PersonalData
@@ -326,6 +330,30 @@ class CorrectionOperations:
             order=former.order,
         )
 
+    async def _compare_and_encrypt(
+        self,
+        old: Person,
+        new: Person,
+        form_version: int,
+        access: RegistrationAccess,
+        request: RequestIdentity,
+    ) -> tuple[EncryptedPayload, DataDifference | UnsetType]:
+        """Return the `box` and `difference` of a `ChangeAnswers` command.
+
+        Unchanged data needs a command too, so that a late retry cannot undo somebody else's change.
+        """
+        can_compare = await self._submitter.gateway.has_rules(
+            access.cached_event.partition, Since.COMPARED_DATA
+        )
+        has_other_form = access.seat is None and form_version != access.registration.box.form_version
+        difference: DataDifference | UnsetType = UNSET
+        if can_compare and _own_details(old) == _own_details(new):
+            if old.metadata != new.metadata or has_other_form:
+                new, difference = msgspec.structs.replace(old, metadata=new.metadata), DataDifference.PRIVATE
+            else:  # an unused copy of the data could escape a concurrent erasure
+                new, difference = Person("", ""), DataDifference.NONE
+        return await self._encrypt(new, form_version, access, request), difference
+
     async def _encrypt(
         self, person: Person, form_version: int, access: RegistrationAccess, request: RequestIdentity
     ) -> EncryptedPayload:
@@ -390,10 +418,12 @@ class CorrectionOperations:
             ]
         if faults:
             raise invalid_body(*faults)
-        payload = await self._encrypt(new_person, form.version, access, request)
+        payload, difference = await self._compare_and_encrypt(
+            old_person, new_person, form.version, access, request
+        )
         # The key belongs to the attendee, so that erasing the contact does not destroy it.
         person_hash = cached_event.hashes.person(canonical_email(old_person.email) or "")
-        return ChangeAnswers(access.registration.id, person_hash, payload, form.version)
+        return ChangeAnswers(access.registration.id, person_hash, payload, form.version, difference)
 
     async def build_guest_email_command(
         self, access: RegistrationAccess, number: int, email: str, request: RequestIdentity
@@ -498,6 +528,15 @@ class CorrectionOperations:
             faults += check_texts(f"{pointer}/answers", merged)
             answers[indexes[0]] = merged or None
         return faults
+
+
+def _own_details(person: Person) -> tuple[object, ...]:
+    """Return the editable data of whose changes the person is told. Empty and missing entries are equal."""
+    by_ticket = [
+        {index: entry for index, entry in enumerate(entries) if entry}
+        for entries in (person.attendees, person.seat_answers)
+    ]
+    return person.name, person.locale, person.answers, person.consents, by_ticket
 
 
 def _differences(body: ChangeBody, shown: RegistrationOut) -> ChangeBody:

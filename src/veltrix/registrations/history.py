@@ -30,6 +30,7 @@ from veltrix.domain.facts import (
     APPROVED,
     CHARGEBACK,
     CLOCK_CORRECTED,
+    CONSENT_WITHDRAWN,
     DATE_CHANGED,
     DAY_REFUND,
     ENTRY_WITHDRAWN,
@@ -102,6 +103,7 @@ _FACTS_WITH_TICKET_TYPE: Final = frozenset(
 _REASONS_SHOWN_AS_KIND: Final = frozenset(
     {
         ADDRESS_CORRECTED,
+        CONSENT_WITHDRAWN,
         TICKET_ADDED,
         SEATS_CHANGED,
         APPROVED,

@@ -10,12 +10,12 @@ from typing import Final
 
 CORE_TOPICS: Final = {
     "Events": "createEvent listEvents getEvent changeEvent openEvent closeEvent cancelEvent getSeats",
-    "Ticket types": "addCategory getCategory changeCategory removeCategory",
-    "Codes": "addAccessCode getAccessCode changeAccessCode removeAccessCode",
+    "Ticket types": "addCategory listCategories getCategory changeCategory removeCategory",
+    "Codes": "addAccessCode listAccessCodes getAccessCode changeAccessCode removeAccessCode",
     "Questions": "addQuestion getQuestion changeQuestion removeQuestion",
     "Orders": "register getDecision listRegistrations getRegistration changeRegistration cancelRegistration"
     " getOrder",
-    "Payments": "payOnline recordPayment getPayment",
+    "Payments": "payOnline recordPayment listRegistrationPayments getPayment",
     "Refunds": "refundOnlinePayment getRefund returnMoney",
     "Invoices": "writeInvoice listInvoices getInvoiceFile",
     "Check-in": "checkIn",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any
 
 import msgspec
@@ -11,6 +11,7 @@ import msgspec
 from veltrix.manual.search import search, words_of
 from veltrix.server.api_core import CORE, CORE_TOPICS, REPLACEMENTS
 from veltrix.server.openapi import OpenApiBuilder
+from veltrix.server.openapi_enums import with_open_enums
 from veltrix.site.common.event_view import paragraphs
 from veltrix.site.common.pages import Pages
 from veltrix.web.authorization import Audience
@@ -28,6 +29,7 @@ class ApiDocs:
         self._operations = operations
         self._version = version
         self._base_url = base_url
+        self._with_open_enums = cache(with_open_enums)
 
     @cached_property
     def description(self) -> dict[str, Any]:
@@ -63,14 +65,19 @@ class ApiDocs:
     )
     async def openapi(self, request: HttpRequest) -> HttpResponse:
         """Return the OpenAPI description."""
-        return HttpResponse(200, self._json, [(b"cache-control", b"no-cache")], private=False)
+        return self._description_response(request, self._json)
 
     @Operation(
         "GET", "/openapi-core.json", "openapiCore", "The core", documented=False, open_to=Audience.EVERYBODY
     )
     async def openapi_core(self, request: HttpRequest) -> HttpResponse:
         """Return the OpenAPI description of the core operations."""
-        return HttpResponse(200, self._core_json, [(b"cache-control", b"no-cache")], private=False)
+        return self._description_response(request, self._core_json)
+
+    def _description_response(self, request: HttpRequest, description: bytes) -> HttpResponse:
+        if lenient_query(request.scope).get("enums") == "open":
+            description = self._with_open_enums(description)
+        return HttpResponse(200, description, [(b"cache-control", b"no-cache")], private=False)
 
     @html_page("GET", "/docs", "docsPage", Audience.EVERYBODY)
     async def docs(self, request: HttpRequest) -> HttpResponse:

@@ -1,4 +1,4 @@
-"""Adds the behaviour that all API operations share: consistent reads, paging, If-Match and dry-run checks.
+"""Adds the behaviour that all API operations share, such as consistent reads, paging and If-Match.
 
 The rules are applied at startup according to each `Operation` declaration, so no handler can forget them.
 Each rule wraps the handler, and adds its parameters, headers and error codes (`problems`) to the declaration,
@@ -10,13 +10,16 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Awaitable, Iterable
+from contextlib import suppress
 from copy import copy
 from functools import wraps
+from http import HTTPStatus
 from typing import Any, Final
 from urllib.parse import unquote_to_bytes
 
 import msgspec
 
+from veltrix.domain import limits
 from veltrix.ports.queries import Queries
 from veltrix.records.locks import Locks
 from veltrix.schemas.iban_masking import with_masked_ibans
@@ -24,6 +27,7 @@ from veltrix.web.cursors import paginate
 from veltrix.web.headers import etag, parse_if_match
 from veltrix.web.operations import CONSISTENCY_PARAM, CURSOR, Idempotency, Operation, limit_param
 from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
+from veltrix.web.read_only_fields import edited_read_only, without_read_only
 from veltrix.web.requests import HttpRequest, HttpResponse, Sendable
 from veltrix.web.url_repair import API
 
@@ -44,6 +48,10 @@ def apply_api_rules(
         else operation
         for operation in operations
     }
+    for (method, path), operation in by_route.items():
+        if operation.accepts and operation.body:
+            read_before = by_route["GET", path] if method in _EDIT_METHODS else None
+            by_route[method, path] = _with_ignored_fields(operation, read_before, body_max_bytes)
     read_registration = by_route["GET", _REGISTRATION_PATH]
     for (method, path), operation in by_route.items():
         if method != "GET" or not path.startswith(API):
@@ -183,7 +191,8 @@ def _with_if_match(change: Operation, read: Operation, locks: Locks) -> Operatio
         resource = hashlib.sha256(request.scope["path"].encode()).hexdigest()[:32]
         async with locks.hold(request.key.organizer if request.key else "", f"edit-{resource}") as lock:
             try:
-                versions = await _current_versions(read, request)
+                current = await _read_resource(read, request)
+                versions = parse_if_match(dict(current.headers)[b"etag"]) or frozenset()
             except Problem as problem:
                 if change.method != "DELETE" or problem.status != 404:
                     raise
@@ -199,11 +208,39 @@ def _with_if_match(change: Operation, read: Operation, locks: Locks) -> Operatio
     )
 
 
-async def _current_versions(read: Operation, change_request: HttpRequest) -> frozenset[int]:
+async def _read_resource(read: Operation, change_request: HttpRequest) -> HttpResponse:
     request = copy(change_request)
     request.method, request.headers, request.operation = "GET", {}, read
     if not read.query:
         request.scope = {**request.scope, "query_string": b""}
     response = await read.handler(request)
     assert isinstance(response, HttpResponse)
-    return parse_if_match(dict(response.headers)[b"etag"]) or frozenset()
+    return response
+
+
+def _with_ignored_fields(write: Operation, read: Operation | None, body_max_bytes: int) -> Operation:
+    """Name the read-only fields whose sent values differ from those before and after `write`."""
+    request_type = write.body[0].patch_of or write.body[0].type
+
+    async def handler(request: HttpRequest) -> Sendable:
+        sent = None
+        with suppress(ValueError, RecursionError):  # the operation explains a malformed body
+            sent = msgspec.json.decode(await request.peek_body(body_max_bytes))
+        writable = without_read_only(sent, request_type, write.accepts)
+        if writable == sent:
+            return await write.handler(request)
+        states = []
+        if read is not None:
+            with suppress(Problem):  # a repeated request may have renamed the resource
+                states.append(await _read_resource(read, request))
+        response = await write.handler(request)
+        assert isinstance(response, HttpResponse)
+        if response.status != HTTPStatus.ACCEPTED:
+            states.append(response)
+        bodies = [msgspec.json.decode(state.body) for state in states]
+        edited = [set(edited_read_only(sent, writable, body.get("registration", body))) for body in bodies]
+        if edited and (ignored := sorted(set.intersection(*edited))[: limits.IGNORED_FIELDS_NAMED_MAX]):
+            response.headers.append((b"ignored-fields", ", ".join(ignored).encode()))
+        return response
+
+    return msgspec.structs.replace(write, handler=handler)

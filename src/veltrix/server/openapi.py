@@ -19,6 +19,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.ports.access import Scope
 from veltrix.schemas.registration_responses import RegistrationOut, Undecided
 from veltrix.server.api_core import REPLACEMENTS
+from veltrix.server.openapi_enums import name_constants
 from veltrix.server.openapi_examples import ExampleBuilder, file_example, stream_example
 from veltrix.server.openapi_schemas import OPERATION_CONDITIONS, merge_patch_schema, schemas_of
 from veltrix.server.openapi_tags import TAG_DESCRIPTIONS, tags_of
@@ -216,6 +217,7 @@ _RESPONSE_HEADERS: Final[dict[str, str]] = {
     "ETag": "The version of the response's content.",
     "Idempotent-Replayed": "`true`: the request repeats an earlier one, and had no effect.",
     "Idempotency-Key": "The key that the server generated, in quotes, if the request had none.",
+    "Ignored-Fields": "The JSON pointers of the read-only fields that were sent with another value.",
     "Preference-Applied": "The preferences that were applied.",
     "WWW-Authenticate": "The authentication that is needed.",
     "Content-Language": "The language of the texts.",
@@ -238,6 +240,7 @@ class OpenApiBuilder:
         }
         types = [*body_types.values(), ProblemBody, RegistrationOut]
         schemas, self._components = schemas_of(types)
+        name_constants(self._components)
         self._schemas = dict(zip(map(repr, types), schemas, strict=True))
         self._examples = ExampleBuilder(self._components)
         self._shared_examples: dict[str, dict[str, Any]] = {}
@@ -367,6 +370,7 @@ class OpenApiBuilder:
                 else []
             )
             header_names += ["Preference-Applied"] if operation.awaits_decision else []
+            header_names += ["Ignored-Fields"] if operation.accepts and operation.body else []
             response: dict[str, Any] = {
                 "description": (body.meaning if body is not None else "") or "No content",
                 "headers": _headers(

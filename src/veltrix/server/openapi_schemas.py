@@ -149,7 +149,6 @@ def schemas_of(types: Iterable[Any]) -> tuple[list[Schema], dict[str, Schema]]:
             if description and "$ref" not in field_schema:
                 field_schema.setdefault("description", description)
             _describe_default(field_schema)
-    _name_enum_values(components)
     return list(schemas), components
 
 
@@ -232,16 +231,3 @@ def _describe_default(schema: Schema) -> None:
         schema["description"] = (
             f"{description}. " if description else ""
         ) + f"Default: `{json.dumps(default)}`."
-
-
-def _name_enum_values(components: dict[str, Schema]) -> None:
-    """Set `x-enum-varnames` where a value is no valid identifier, such as `check-in`, or occurs in two
-    enumerations, because Go has one namespace for all constants."""
-    taken: set[str] = set()
-    for name, schema in sorted(components.items()):
-        plain = [str(value).upper() for value in schema.get("enum", ())]
-        identifiers = [word.replace("-", "_") for word in plain]
-        names = [f"{name.upper()}_{word}" if word in taken else word for word in identifiers]
-        if names != plain:
-            schema["x-enum-varnames"] = names
-        taken.update(names)

@@ -133,6 +133,7 @@ class RegistrationService:
             "cards": features.passes.visits.work.run(),
             "draws": features.draw_worker.run(),
             "answers": features.answer_deletion.run(),
+            "consents": features.mails.news_consents.run(),
             "answer-files": features.answer_files.cleanup.work.run(),
             "series": features.series.generator.work.run(),
             "invoices": features.invoices.keys.work.run(),

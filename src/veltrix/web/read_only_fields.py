@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import datetime
 from functools import cache
 from typing import Any, get_args
 
@@ -29,6 +32,36 @@ def without_read_only(value: Any, request_type: Any, response_type: Any) -> Any:
         for name, item in value.items()
         if name not in read_only
     }
+
+
+def edited_read_only(sent: Any, writable: Any, stored: Any, pointer: str = "") -> Iterator[str]:
+    """Yield the JSON pointers of the fields that `writable` lacks, and whose values differ from `stored`."""
+    if sent == writable:
+        return
+    writable_members, stored_members = _members(writable), _members(stored)
+    for name, value in _members(sent).items():
+        stored_value = stored_members.get(name)
+        if name in writable_members:
+            yield from edited_read_only(value, writable_members[name], stored_value, f"{pointer}/{name}")
+        elif not _is_copy(value, stored_value):
+            yield f"{pointer}/{name}"
+
+
+def _members(value: Any) -> dict[Any, Any]:
+    if isinstance(value, list):
+        return dict(enumerate(value))
+    return value if isinstance(value, dict) else {}
+
+
+def _is_copy(sent: Any, stored: Any) -> bool:
+    """Compare JSON values. Generated clients omit the fields that they do not know, and reformat times."""
+    if isinstance(sent, dict) and isinstance(stored, dict):
+        return all(_is_copy(value, stored.get(name)) for name, value in sent.items())
+    if isinstance(sent, list) and isinstance(stored, list):
+        return len(sent) == len(stored) and all(map(_is_copy, sent, stored))
+    with suppress(TypeError, ValueError):
+        return datetime.fromisoformat(sent) == datetime.fromisoformat(stored)
+    return bool(sent == stored)
 
 
 @cache

@@ -102,7 +102,8 @@ class CoreWalk(Walk):
         if step.operation.path.split("/")[4:5] in (["categories"], ["access-codes"], ["questions"]):
             read = (await organizer.get(response.headers.get("location", step.path))).json()
             assert shape(response.json()) == shape(read), name
-            assert read in objects_in((await organizer.get("/v1/events")).json()), name
+            in_events = list(objects_in((await organizer.get("/v1/events")).json()))
+            assert all(part in in_events for part in read.get("items", [read])), name
         if step.operation.method == "PATCH":
             await assert_patch_round_trip(organizer, step.path)
         return response
@@ -131,7 +132,7 @@ async def test_core_has_its_own_openapi_file_and_is_listed_first_in_docs():
             for paths in (response.json()["paths"], platform.service.description["paths"])
         )
         assert core == {name: all_operations[name] for name in CORE}
-        assert len(core) <= 45
+        assert len(core) <= 46
         schemas = response.json()["components"]["schemas"]
         assert set(re.findall(r'"#/components/schemas/(\w+)"', response.text)) == schemas.keys()
         assert re.search(r"Idempotency-Key.*202.*RFC 9457.*\.$", response.json()["info"]["description"])
@@ -243,6 +244,8 @@ async def test_a_recorded_payment_is_refunded_like_an_online_payment(source):
             (600, "done"),
         ]
         assert (await platform.organizer.get(f"{path}/payments/{second}")).json()["refunds"] == []
+        listed = (await platform.organizer.get(f"{path}/payments")).json()["items"]
+        assert [item["id"] for item in listed] == [second, first] and listed[1] == payment
         balance = unwrap_registration(await platform.organizer.get(path))["payment"]
         assert (balance["total_minor"], balance["due_minor"]) == (1500, 0)
 
@@ -256,3 +259,13 @@ async def test_an_event_with_a_seating_plan_needs_no_pools():
         assert [error["field"] for error in refused.json()["errors"]] == ["/pools"]
         created = await platform.organizer.post("/v1/events", json=body | {"hall": "[front]\nA-B: 1-8"})
         assert created.json()["pools"] == [{"key": "front", "capacity": 16}]
+
+
+async def test_ticket_types_and_codes_are_listed_only_for_their_organizer():
+    async with running_platform() as platform:
+        path = f"/v1/events/{await platform.open_event(access_codes=[{'code': 'MEMBER-1'}])}"
+        event = (await platform.organizer.get(path)).json()
+        stranger = platform.client(await platform.new_key("read", organizer="other"))
+        for part, items in ("categories", event["categories"]), ("access-codes", event["access_codes"]):
+            assert (await platform.organizer.get(f"{path}/{part}")).json()["items"] == items
+            assert (await stranger.get(f"{path}/{part}")).status_code == 404

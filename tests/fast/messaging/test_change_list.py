@@ -14,6 +14,7 @@ from tests.support.api.changes import (
     AMPLE_CAPACITY,
     ChangeReader,
     assert_complete,
+    assert_copy_is_equal,
     report_dispute,
     sell_while_reading,
 )
@@ -138,3 +139,49 @@ async def test_invalid_query_parameter_is_named_in_the_error(name):
     async with running_platform() as platform:
         response = await platform.organizer.get("/v1/changes", params={name: "yesterday"})
         assert [error["field"] for error in response.json()["errors"]] == [f"query:{name}"]
+
+
+@pytest.mark.parametrize("step", [1, -1], ids=["buyers first", "buyers last"])
+async def test_a_copy_stays_equal_through_the_erasure_of_people_in_every_role(step):
+    """Ada buys twice and brings Bo. Cy is named later, Di gets a ticket, and Ed's address is corrected."""
+    async with running_platform() as platform:
+        reader, event = ChangeReader(), await platform.open_event(**AMPLE_CAPACITY)
+        bo, cy, di = ({"name": name, "email": f"{name.lower()}@example.org"} for name in ("Bo", "Cy", "Di"))
+        party = order_body() | {"seats": [{"category": "std"}] * 3 + [{"category": "std", "attendee": bo}]}
+        first, _, mistyped = [
+            f"/v1/registrations/{(await platform.register(event, body)).json()['registration']['id']}"
+            for body in (party, order_body(), order_body("Edd"))
+        ]
+        erasures = [
+            ("POST", f"/v1/events/{event}/erasures", {"email": f"{name}@example.org"})
+            for name in ("ada", "ed", "bo", "cy", "di")[::step]
+        ]
+        for method, path, body in (
+            ("PATCH", first, {"seats": [{"number": 2, "attendee": cy}]}),
+            ("PATCH", first, {"metadata": {"crm": "7"}}),
+            ("POST", f"{first}/transfer", {"seat": 3, "contact": di}),
+            ("PATCH", mistyped, {"contact": {"email": "ed@example.org"}}),
+            *erasures,
+        ):
+            assert (await platform.organizer.request(method, path, json=body)).is_success
+            await assert_copy_is_equal(platform, reader, event)
+        assert "@" not in str(reader.registrations)
+
+
+async def test_a_copy_loses_the_notes_that_expire_with_the_answers():
+    """The notes become unreadable after the order's last change, so the erasure must have the order."""
+    async with running_platform() as platform:
+        reader, event = ChangeReader(limit=1), await platform.open_event(answers_kept_days=1)
+        order = (await platform.register(event)).json()["registration"]["id"]
+        await platform.organizer.patch(f"/v1/registrations/{order}/note", json={"text": "Wheelchair"})
+        wall_clock.move_to("2035-01-01T10:00")
+        await platform.service.features.answer_deletion.start_due_jobs()
+        await asyncio.sleep(10)
+        while not reader.changes or reader.changes[-1]["type"] != "veltrix.person.erased.v1":
+            reader.registrations.clear()
+            if not await reader.read_page(platform.organizer, expand="registrations"):
+                break
+        assert (reader.changes[-1]["type"], reader.registrations[order]["note"]) == (
+            "veltrix.person.erased.v1",
+            "",
+        )

@@ -21,6 +21,7 @@ from veltrix.adapters.memory import MemoryMembers
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import VISIBLE_STATUSES
 from veltrix.ports.registration import ConsolePorts
+from veltrix.server.openapi_enums import name_constants
 from veltrix.server.openapi_examples import MISSING_EXAMPLE_PREFIX
 from veltrix.server.openapi_schemas import FIELD_ENUMS, field_descriptions
 from veltrix.web.problem_codes import STATUS
@@ -287,6 +288,27 @@ def test_enum_constant_names_are_globally_unique():
         for name in schema.get("x-enum-varnames", schema.get("enum", ()))
     ]
     assert len(names) == len(set(names))
+
+
+def test_a_new_enum_or_value_renames_no_constant():
+    schemas = {"Aardvark": {"enum": ["paid"]}, "Action": {"enum": ["paid"]}, "Stage": {"enum": ["paid"]}}
+    name_constants(schemas)
+    assert [schema.get("x-enum-varnames") for schema in schemas.values()] == [
+        ["AARDVARK_PAID"],
+        ["ACTION_PAID"],
+        None,
+    ]
+
+
+async def test_open_enums_allow_any_string_beside_the_known_values():
+    async with running_platform(deciding=False) as platform:
+        schemas = (await platform.public.get("/openapi-core.json?enums=open")).json()["components"]["schemas"]
+    known, other = schemas["RegistrationOut"]["properties"]["status"]["anyOf"]
+    assert (known["enum"], other) == ([*VISIBLE_STATUSES], {"type": "string"})
+    assert schemas["RefundOut"]["properties"]["state"]["anyOf"] == [
+        {"$ref": "#/components/schemas/RefundState"},
+        other,
+    ]
 
 
 def test_operations_declare_security_and_required_parameters():

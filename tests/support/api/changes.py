@@ -7,7 +7,7 @@ disputes.
 import asyncio
 from dataclasses import dataclass, field
 
-from tests.support.platform import POLL_S, order_body
+from tests.support.platform import POLL_S, order_body, parse_ndjson
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
 from veltrix.encoding.public_facts import is_public
 
@@ -21,6 +21,8 @@ class ChangeReader:
     limit: int = 3
     cursor: str = ""
     changes: list[dict] = field(default_factory=list)
+    registrations: dict[str, dict] = field(default_factory=dict)
+    """The copy that `expand=registrations` yields, by id."""
 
     async def read_page(self, client, **query):
         """Read the next page, and return whether more changes follow."""
@@ -31,6 +33,7 @@ class ChangeReader:
         page = response.json()
         self.cursor = page["resume_cursor"]
         self.changes += page["items"]
+        self.registrations |= {row["id"]: row for row in page.get("registrations", ())}
         return page["next_cursor"] is not None
 
     async def catch_up(self, client, **query):
@@ -77,3 +80,10 @@ async def assert_complete(platform, reader, disputes):
         assert [pair for pair in received if pair[0].startswith(f"{partition}-")] == expected
     disputed = [change["subject"] for change in changes if "dispute" in change["data"]]
     assert sorted(disputed) == sorted(f"pay_{number}" for number in range(disputes))
+
+
+async def assert_copy_is_equal(platform, reader, *events):
+    """Follow the changes, and assert that the reader's copy equals the events' exports."""
+    await reader.catch_up(platform.organizer, expand="registrations")
+    exports = [await platform.organizer.get(f"/v1/events/{event}/export?format=ndjson") for event in events]
+    assert reader.registrations == {row["id"]: row for export in exports for row in parse_ndjson(export.text)}

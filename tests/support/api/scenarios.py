@@ -68,7 +68,7 @@ async def event_parts(walk):
         ("Question", "question", "key", {"key": "age", "label": "Age"}),
     ]:
         walk.params[parameter] = (await walk(f"add{name}", other=other_body))[id_field]
-        await walk.read(f"get{name}")
+        await walk.read(f"get{name}", "listCategories", "listAccessCodes")
         await walk(f"change{name}", other=other_body)
         await walk(f"remove{name}")
 
@@ -342,6 +342,7 @@ async def bank_refunds(walk):
     await walk.read(
         "getPayment", "getRefund", "pollChanges", payment=payment, refund=refunded["refunds"][0]["id"]
     )
+    await walk.read("listRegistrationPayments")
     await RefundFileClient(walk.platform, event).cancel(created)
     await walk("returnMoney", other={"keep": True})
     await walk("saveRefundAccount")
@@ -382,7 +383,7 @@ async def online_payments(walk):
     await shop.wait_for_status(platform, registration_id, "confirmed")
     await walk("refundOnlinePayment", {"payment": payment, "amount_minor": 100}, ref=registration_id)
     await refunds.fail_first_refund(platform, provider, event, payment)
-    await walk.read("getPayment", "pollChanges", payment=payment)
+    await walk.read("getPayment", "listRegistrationPayments", "pollChanges", payment=payment)
     await walk.read("getPaymentAccount", "getOnlinePayments", "listOnlinePayments", event=event)
     await walk.read("listOnlinePaymentProblems", "getUnsentRefunds", event=event)
     await walk("dismissOnlinePaymentProblem", event=event, payment=payment)

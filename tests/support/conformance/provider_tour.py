@@ -46,6 +46,7 @@ async def record_exchanges(harness):
     # Run the account check, which tests the permissions, the webhook and the payment methods.
     webhook_secret = await harness.adapter.register_webhook(account, NOTICE_URL)
     check = make_check()
+    check.webhooks = {f"{check.id}-card"}  # no server receives them here
     stored = StoredProviderAccount(
         harness.double.name, account.secret, webhook_secret, books_secret=mollie.ACCESS_TOKEN
     )

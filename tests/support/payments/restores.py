@@ -145,12 +145,15 @@ class RestoredShop:
 
     async def settle(self):
         """Deliver the provider's webhooks, and wait for background work."""
+        await self.deliver_webhooks()
+        await asyncio.sleep(SETTLED_S)
+
+    async def deliver_webhooks(self):
         notices, self.double.notices = self.double.notices, []
         for _, headers, body in notices:
             await self.platform.public.post(
                 f"/payment-notices/{self.provider}/acme", content=body, headers=headers
             )
-        await asyncio.sleep(SETTLED_S)
 
     async def back_up(self):
         """Take and return a backup, restarting the services afterwards."""

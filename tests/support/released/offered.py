@@ -34,9 +34,11 @@ NEWEST_BY_DEFAULT = "processing.rules_version"
 
 def public_interface() -> list[str]:
     """Return all lines, sorted and without duplicates."""
-    description, page_lines = asyncio.run(_api_description_and_pages())
+    description, core, page_lines = asyncio.run(_api_description_and_pages())
     lines = {
         *_api(description),
+        *_generated_names("client", description),
+        *_generated_names("core client", core),
         *page_lines,
         *_webhooks(yaml.safe_load((pages.DOCS / "api/asyncapi.yaml").read_text(encoding="utf-8"))),
         *_commands("veltrix", get_command(app)),
@@ -47,16 +49,21 @@ def public_interface() -> list[str]:
     return sorted(lines)
 
 
-async def _api_description_and_pages() -> tuple[Any, list[str]]:
-    """Return the OpenAPI description, and a line for each page that users may link to."""
+async def _api_description_and_pages() -> tuple[Any, Any, list[str]]:
+    """Return both OpenAPI descriptions, and a line for each page that users may link to."""
     provider = OpenIdProvider("http://127.0.0.1:9", "veltrix", "secret", "Example", SystemClock())
     async with running_console(provider=provider) as (platform, _, _browser):
         description = (await platform.public.get("/openapi.json")).json()
-        return description, [
-            f"page {endpoint.path}"
-            for endpoint in platform.service.app.paths.routes
-            if endpoint.path not in description["paths"] and "GET" in endpoint.operations
-        ]
+        core = (await platform.public.get("/openapi-core.json")).json()
+        return (
+            description,
+            core,
+            [
+                f"page {endpoint.path}"
+                for endpoint in platform.service.app.paths.routes
+                if endpoint.path not in description["paths"] and "GET" in endpoint.operations
+            ],
+        )
 
 
 def fields(schema: Schema, schemas: Schema, prefix: str = "", within: tuple[str, ...] = ()) -> Iterator[str]:
@@ -96,6 +103,14 @@ def _api(description: Schema) -> Iterator[str]:
                 yield from (f"request {name} {field}" for field in fields(content.get("schema", {}), schemas))
             for status, response in operation["responses"].items():
                 yield from _response(f"{name} {status}", response, schemas)
+
+
+def _generated_names(client: str, description: Schema) -> Iterator[str]:
+    for name, schema in description["components"]["schemas"].items():
+        yield f"{client} class {name}"
+        values = schema.get("enum", ())
+        for constant, value in zip(schema.get("x-enum-varnames", values), values, strict=True):
+            yield f"{client} constant {name}.{constant.upper()} = {value}"
 
 
 def _response(name: str, response: Schema, schemas: Schema) -> Iterator[str]:

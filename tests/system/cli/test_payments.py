@@ -50,6 +50,7 @@ async def test_an_account_check_fails_until_the_permission_is_given(platform: Se
         platform.settings |= {"VELTRIX_PAYMENTS_STRIPE_URL": double.url}
         await platform.start()
         key, double.unreadable_resources = await platform.key(), ("balance",)
+        double.prompt = True  # the command waits for a webhook
         async with platform.public() as http:
             account = {"provider": "stripe", "secret": double.secret}
             await http.put("/v1/payment-account", json=account, headers={"authorization": f"Bearer {key}"})

@@ -92,7 +92,15 @@ def workspace(tmp_path: Path, server: Server) -> ClientWorkspace:
 
 
 def test_openapi_python_client_completes_the_registration_flow(workspace, server):
-    command = ("-m", "openapi_python_client", "generate", "--path", "openapi.json", "--meta", "none")
+    command = (
+        "-m",
+        "openapi_python_client",
+        "generate",
+        "--url",
+        f"{server.url}/openapi.json?enums=open",
+        "--meta",
+        "none",
+    )
     output = workspace.run(workspace.python, *command, "--output-path", "generated")
     assert "will not be generated" not in output
     workspace.run(workspace.python, workspace.copy_flow("openapi_python_client.py"), server.url, server.key)
@@ -130,7 +138,13 @@ async def test_documented_order_sync_matches_the_export_after_crashes(workspace,
     ]
     assert len(example.text.splitlines()) < 60
     (workspace.directory / "copy_orders.py").write_text(example.text)
-    command = ("-m", "openapi_python_client", "generate", "--url", f"{platform.url}/openapi-core.json")
+    command = (
+        "-m",
+        "openapi_python_client",
+        "generate",
+        "--url",
+        f"{platform.url}/openapi-core.json?enums=open",
+    )
     workspace.run(workspace.python, *command, "--meta", "none", "--output-path", "veltrix_client")
     key = await platform.key()
     event = await platform.open_event(key, payment={"at_door": True}, pools=[{"key": "main", "capacity": 50}])

@@ -94,6 +94,8 @@ _WRITE_PROBES: Final[dict[Permission, tuple[str, dict[str, str]]]] = {
 """Harmless requests that test write permissions on nonexistent objects: 403 means that the permission is
 missing.
 """
+_WEBHOOK_DESCRIPTION: Final = "Veltrix"
+"""Marks the endpoints that Veltrix has created, and may therefore delete."""
 _WEBHOOK_EVENTS: Final = (
     "checkout.session.completed",
     "checkout.session.expired",
@@ -227,6 +229,8 @@ class _BalanceTransactions(msgspec.Struct):
 class _Endpoint(msgspec.Struct):
     url: str
     status: str
+    id: str = ""
+    description: str | None = None
     enabled_events: list[str] = []
     secret: str = ""
 
@@ -527,26 +531,34 @@ class Stripe(HttpProvider):
             else payment_fee_minor + dispute_fee_minor,
         )
 
-    async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
-        """Return the state of the webhook endpoint for this URL, or None if there is none."""
+    async def _endpoints(self, account: ProviderAccount, url: str) -> list[_Endpoint]:
         path = "/v1/webhook_endpoints"
         query = {"limit": _PAGE_SIZE}
         listed = await self._http.request("GET", path, account.secret, _Endpoints, query=query)
-        matching = [endpoint for endpoint in listed.data if endpoint.url == url]
+        return [endpoint for endpoint in listed.data if endpoint.url == url]
+
+    async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
+        """Return the state of the webhook endpoint for this URL, or None if there is none."""
+        matching = await self._endpoints(account, url)
         enabled = [endpoint for endpoint in matching if endpoint.status == "enabled"]
         selected = {event for endpoint in enabled for event in endpoint.enabled_events}
         missing = tuple(event for event in _WEBHOOK_EVENTS if selected.isdisjoint((event, "*")))
         return NoticeEndpoint(bool(enabled), missing) if matching else None
 
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
-        """Create a webhook endpoint and return its signing secret, or "" if the endpoint exists.
+        """Create a webhook endpoint and return its signing secret, or "" if an existing one is kept.
 
         Stripe shows a secret only once, and with a second endpoint's secret we would reject the first's
         events.
         """
-        if await self.endpoint(account, url):
+        existing = await self._endpoints(account, url)
+        if any(
+            account.notice_secret or endpoint.description != _WEBHOOK_DESCRIPTION for endpoint in existing
+        ):
             return ""
-        form = {"url": url, "description": "Veltrix"}
+        for endpoint in existing:
+            await self._http.request("DELETE", f"/v1/webhook_endpoints/{endpoint.id}", account.secret, object)
+        form = {"url": url, "description": _WEBHOOK_DESCRIPTION}
         form |= {f"enabled_events[{number}]": event for number, event in enumerate(_WEBHOOK_EVENTS)}
         return (
             await self._http.request("POST", "/v1/webhook_endpoints", account.secret, _Endpoint, form=form)

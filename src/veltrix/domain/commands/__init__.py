@@ -416,6 +416,13 @@ class Transfer:
     """The hash of the corrected address's mailbox, for an entry in a draw."""
 
 
+class DataDifference(StrEnum):
+    """How new personal data differs from the stored data, if the person would notice nothing."""
+
+    NONE = "none"
+    PRIVATE = "private"
+
+
 @dataclass(frozen=True, slots=True)
 class ChangeAnswers:
     """Replace the personal data of a registration. It stays with the same person."""
@@ -424,6 +431,8 @@ class ChangeAnswers:
     person: str
     box: EncryptedPayload
     form_version: int
+    difference: DataDifference | UnsetType = UNSET
+    """The sender's comparison, because the decider cannot read the data."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -453,7 +462,7 @@ class ErasePerson:
 
 @dataclass(slots=True)
 class RemoveAttendee:
-    """Replace a registration's personal data with a version that lacks one attendee, or the answers.
+    """Replace a registration's personal data with a version that lacks an attendee, the answers or a consent.
 
     `person` is the contact. With `seat`, the data is that of the ticket's own holder; with `order`, that of a
     former holder. The old key is destroyed once it is attributed to an erased person.
@@ -464,6 +473,7 @@ class RemoveAttendee:
     box: EncryptedPayload
     seat: int | UnsetType = UNSET
     order: str | UnsetType = UNSET
+    withdraws_consent: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,10 +17,10 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.codes import is_invitation_used
-from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
+from veltrix.domain.commands import AddTicket, ChangeAnswers, DataDifference, Move
 from veltrix.domain.events.event import AccessCode, Event, TicketType
 from veltrix.domain.events.programme import split_ticket_kind_key, ticket_kind_key
-from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
+from veltrix.domain.facts import PRIVATE_CHANGE, TICKET_ADDED, TICKET_CLAIMED, FactKind
 from veltrix.domain.money.allocation import rates_of, settle
 from veltrix.domain.money.day_refunds import record_refunded_days
 from veltrix.domain.money.fees import charge_downgrade_fee
@@ -362,14 +362,16 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
         return registration
     if refusal := form_refusal(context, body.form_version):
         return refusal
+    if body.difference is DataDifference.NONE:
+        return accepted()
+    reason = PRIVATE_CHANGE if body.difference is DataDifference.PRIVATE else None
     number = context.envelope.seat
     if number is None:  # the request is for the whole registration
         after = next_version(context, registration, box=body.box)
-        return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after))
+        return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))
     ticket = next(ticket for ticket in registration.seats if ticket.number == number)
     # `box` holds the encrypted names and answers. `holder` exceeds 1 once the ticket's code was replaced.
     changed = replace(ticket, box=body.box)
-    reason = None
     if ticket.box is None:
         changed.person, reason = body.person, TICKET_CLAIMED
         if ticket.holder > 1:

@@ -14,7 +14,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.commands import AttributeKey, Cancel, ErasePerson, RemoveAttendee
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.facts import ERASURE, Fact, FactKind
+from veltrix.domain.facts import CONSENT_WITHDRAWN, ERASURE, Fact, FactKind
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.cancelling import cancel
@@ -78,7 +78,8 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
             replace(ticket, box=body.box) if ticket.number == ticket_number else ticket
             for ticket in registration.seats
         )
-    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=ticket_number, reason=ERASURE))
+    reason = CONSENT_WITHDRAWN if body.withdraws_consent else ERASURE
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=ticket_number, reason=reason))
 
 
 def attribute_key(context: Context, body: AttributeKey) -> StepResult:

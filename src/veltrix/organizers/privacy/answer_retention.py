@@ -31,13 +31,14 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, Form, QuestionKind
-from veltrix.domain.orders.registration import EncryptedPayload, Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import KEY_SEPARATOR
-from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
+from veltrix.encoding.encryption import Person
 from veltrix.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner
-from veltrix.jobs.system_commands import SystemCommands, system_command_id
+from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.organizers.privacy.key_rotation import KeyRotation
+from veltrix.organizers.privacy.replacement_payloads import encrypt_replacement
 from veltrix.organizers.privacy.stored_payloads import stored_payloads
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
@@ -228,7 +229,9 @@ class AnswerRetention:
         for former, person in zip(former_holders, people, strict=True):
             if person is None or ((stripped := without_answers(person, form)) == person and not has_notes):
                 continue
-            payload = await self._encrypt(cached_event, registration, stripped, former.box)
+            payload = await encrypt_replacement(
+                self._submitter, cached_event, registration.id, stripped, former.box
+            )
             command = RemoveAttendee(registration.id, former.person, payload, order=former.order)
             if not await self._commands.submit_one(cached_event, command, version):
                 return False
@@ -247,24 +250,9 @@ class AnswerRetention:
             assert guest_ticket.box is not None, "its data was read"
             payload = guest_ticket.box
             person_hash = person_hash if guest_ticket.person is UNSET else guest_ticket.person
-        encrypted = await self._encrypt(cached_event, registration, data, payload)
+        encrypted = await encrypt_replacement(self._submitter, cached_event, registration.id, data, payload)
         return RemoveAttendee(
             registration.id, person_hash, encrypted, UNSET if ticket_number is None else ticket_number
-        )
-
-    async def _encrypt(
-        self,
-        cached_event: CachedEvent,
-        registration: Registration,
-        data: Person,
-        old_payload: EncryptedPayload,
-    ) -> EncryptedPayload:
-        # Take an unused encryption key from the pool of prepared keys, waiting only if it is empty.
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        command_id = system_command_id(cached_event, registration.id, key_id)
-        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-        return encrypt_person(
-            data, key, nonce, cached_event.event.id, command_id, key_id, old_payload.form_version
         )
 
     async def _destroy_unused_keys(self, cached_event: CachedEvent, context: _Context) -> None:
@@ -314,6 +302,13 @@ class AnswerRetention:
             for start in range(0, len(remaining), _KEYS_PER_COMMAND)
         ]
         attributions = [AttributeKey(fictitious_person, group, whole=True) for group in key_groups]
+        # Name the registrations that lose their notes, so that the list of changes has them.
+        async for notes in self._notes.changes_since(context.organizer, context.event, at_ms=0):
+            attributions += [
+                AttributeKey(fictitious_person, note.key_id, note.registration, whole=True)
+                for note in notes
+                if note.key_id in existing
+            ]
         async with self._rotation.replacing(cached_event, keys):
             if not (
                 await self._commands.submit_all(cached_event, attributions)

@@ -37,12 +37,13 @@ from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.rules_versions import Since
-from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
+from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import canonical_email, stored_email_forms
-from veltrix.jobs.system_commands import SystemCommands, system_command_id
+from veltrix.jobs.system_commands import SystemCommands
 from veltrix.organizers.privacy.data_subject import DataSubject, earlier_contacts
 from veltrix.organizers.privacy.erasure_scope import ErasureScope, ErasureScopeFinder
 from veltrix.organizers.privacy.key_rotation import KeyRotation
+from veltrix.organizers.privacy.replacement_payloads import encrypt_replacement
 from veltrix.organizers.privacy.stored_payloads import StoredPayload, stored_payloads
 from veltrix.organizers.privacy.stores import PersonalDataStore
 from veltrix.ports.access import ApiKey, Scope
@@ -476,12 +477,8 @@ class ErasureOperations:
                 if usage.is_own_data
                 else _without_attendee(data, search.matches)
             )
-            # Take an unused encryption key from the pool of prepared keys, waiting only if it is empty.
-            key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-            command_id = system_command_id(cached_event, registration.id, key_id)
-            nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-            encrypted = encrypt_person(
-                remaining_data, key, nonce, cached_event.event.id, command_id, key_id, payload.form_version
+            encrypted = await encrypt_replacement(
+                self._submitter, cached_event, registration.id, remaining_data, payload
             )
             return RemoveAttendee(
                 registration.id,

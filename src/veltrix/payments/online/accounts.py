@@ -91,6 +91,8 @@ class StoredProviderAccount(msgspec.Struct):
     """The number that distinguishes live accounts at one provider."""
     replaced: list[StoredProviderAccount] = []
     """The earlier accounts that are not in `former`."""
+    id_at_provider: str = ""
+    """The provider's own id, if the API key may read it. It distinguishes the test accounts."""
 
     @property
     def id(self) -> str:
@@ -109,6 +111,10 @@ class StoredProviderAccount(msgspec.Struct):
         """
         has_same_token = self.has_payouts_token and self.books_secret == other.books_secret
         return self.secret == other.secret or (has_same_token and not self.test)
+
+    def is_same_account(self, other: StoredProviderAccount) -> bool:
+        is_identified = self.secret == other.secret or self.id_at_provider == other.id_at_provider != ""
+        return self.id == other.id and (is_identified or not self.test)
 
     def accounts_at(self, provider: str) -> list[StoredProviderAccount]:
         return [account for account in self.by_id.values() if account.provider == provider]
@@ -355,7 +361,7 @@ class ProviderAccounts:
         if account.has_payouts_token:
             with _report_refusal_as("/books_secret", "payouts_token_refused"):
                 await provider.payouts(ProviderAccount("", books_secret=account.books_secret))
-        account.name, account.test = key_info.name, key_info.test
+        account.name, account.test, account.id_at_provider = key_info.name, key_info.test, key_info.id
         if stored is not None:
             account.inherit_from(stored.value)
         await self._complete_secrets(
@@ -394,20 +400,20 @@ class ProviderAccounts:
     async def _complete_secrets(
         self, organizer: str, account: StoredProviderAccount, previous: StoredProviderAccount
     ) -> None:
-        """Register the webhook if it is missing, and take omitted secrets from the `previous` account."""
-        has_received_webhooks = (
-            previous.id == account.id and previous.notice_secret_check is not SecretCheck.NOT_CHECKED
-        )
-        # No signing secret was entered, and nothing shows that this account has a webhook already.
+        """Take omitted secrets from the `previous` account where they are valid, and set up the webhook."""
+        own_secret = previous.notice_secret if previous.is_same_account(account) else ""
+        # Releases up to 1.0.0 copied the signing secret from one account to the next.
+        is_shared = any(other.notice_secret == own_secret for other in account.replaced)
+        trusted_secret = "" if is_shared else own_secret
+        has_received_webhooks = trusted_secret and previous.notice_secret_check is not SecretCheck.NOT_CHECKED
         if not (account.notice_secret or has_received_webhooks):
             provider = self._store.providers[account.provider]
             with suppress(PortError):  # the organizer can create it by hand
                 account.notice_secret = await provider.register_webhook(
-                    account.credentials, self._notice_url(organizer, account)
+                    ProviderAccount(account.secret, trusted_secret), self._notice_url(organizer, account)
                 )
-        account.notice_secret = account.notice_secret or previous.notice_secret
-        # An earlier verification of the signing secret holds only for the same account and secret.
-        if (previous.id, previous.notice_secret) == (account.id, account.notice_secret):
+        account.notice_secret = account.notice_secret or own_secret
+        if own_secret and account.notice_secret == own_secret:
             account.notice_secret_check = previous.notice_secret_check
         if (
             previous.id == account.id or previous.test or account.test

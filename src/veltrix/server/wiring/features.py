@@ -93,7 +93,7 @@ from veltrix.server.wiring.answer_files import AnswerFiles
 from veltrix.server.wiring.console import Console
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.server.wiring.invitations import InvitationParts
-from veltrix.server.wiring.messages import message_sender
+from veltrix.server.wiring.messages import message_sender, news_consents
 from veltrix.server.wiring.tasks import TaskParts
 from veltrix.site.tickets.resend_tickets import queue_ticket_resend
 from veltrix.site.tickets.wallet_updates import WalletUpdates
@@ -118,7 +118,7 @@ class JobParts:
 
 
 class MailParts:
-    """The mails that features send directly, and bounces."""
+    """The mails that features send directly, bounces and unsubscriptions."""
 
     def __init__(self, base: Foundation) -> None:
         self.mailer = mailer = base.mailer
@@ -149,6 +149,7 @@ class MailParts:
             base.notification.mail_servers,
             self.bounces,
         )
+        self.news_consents = news_consents(base)
         self.series = SeriesUpdateMails(base.ports.clock, base.deliverability, mailer)
         self.payers = PayerRefundMails(base.ports.queries, base.ports.vault, base.deliverability, mailer)
 

@@ -6,6 +6,7 @@ from veltrix.jobs.runner import JobRunner
 from veltrix.messaging.message_sending import MessageSender
 from veltrix.messaging.past_attendees import PastAttendees
 from veltrix.messaging.series_recipients import SeriesRecipients
+from veltrix.organizers.privacy.news_consents import NewsConsents
 from veltrix.server.wiring.foundation import Foundation
 
 
@@ -30,4 +31,16 @@ def message_sender(base: Foundation, runner: JobRunner) -> MessageSender:
         runner,
         past_attendees,
         SeriesRecipients(base.ports, base.signer, base.stores.series),
+    )
+
+
+def news_consents(base: Foundation) -> NewsConsents:
+    return NewsConsents(
+        base.ports,
+        base.notification,
+        base.signer,
+        base.event_cache,
+        base.submitter,
+        base.system_commands,
+        base.stores.retries,
     )

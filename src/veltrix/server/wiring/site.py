@@ -380,6 +380,7 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
             pages,
             actions,
             resending,
+            features.mails.news_consents,
         ),
         resending,
     ]

@@ -19,10 +19,11 @@ from msgspec import Meta
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain.credentials import Signer
-from veltrix.domain.mail.spec import CATEGORIES, INVITATIONS
+from veltrix.domain.mail.spec import CATEGORIES, INVITATIONS, MESSAGES
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.messaging.suppressions import address_hashes, suppressions_of
+from veltrix.organizers.privacy.news_consents import NewsConsents
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason, Suppression
 from veltrix.ports.registration import NotificationPorts
@@ -83,6 +84,7 @@ class MailPreferencePages:
         pages: Pages,
         registrations: RegistrationOperations,
         tickets: ResendTicketsOperations,
+        news_consents: NewsConsents,
     ) -> None:
         self._vault = vault
         self._clock = clock
@@ -93,6 +95,7 @@ class MailPreferencePages:
         self._pages = pages
         self._registrations = registrations
         self._tickets = tickets
+        self._news_consents = news_consents
 
     @_preferences_page("GET", _UNSUBSCRIBE_ROUTE, "unsubscribePage", Audience.SUBSCRIBER)
     async def show_by_token(self, request: HttpRequest) -> HttpResponse:
@@ -227,6 +230,8 @@ class MailPreferencePages:
             await notification_settings.suppress(
                 [Suppression(organizer, email_hashes[0], category, Reason.UNSUBSCRIBE, now_ms)]
             )
+            if category == MESSAGES:
+                await self._news_consents.request_review(organizer)
             return
         for suppression in await suppressions_of(self._notification_ports, organizer, email_hashes):
             if suppression.category == category and suppression.reason is Reason.UNSUBSCRIBE:

@@ -4,6 +4,7 @@
 runs the check again from those responses alone.
 """
 
+import asyncio
 import json
 
 import pytest
@@ -56,7 +57,7 @@ def reasons_by_unpassed_step(report):
 
 
 async def follow_instructions(shop):
-    """Run the check of a test key as an organizer would: pay or dispute when asked, then continue."""
+    """Run the check as an organizer would: pay or dispute when asked, then continue."""
     report = await shop.post(CHECK_PATH)
     for _ in range(8):  # a bound, in case the check never stops waiting
         for step in report["steps"]:
@@ -79,7 +80,7 @@ async def test_a_planted_fault_is_named_with_its_fix(provider, fault, failed, fi
     async with restorable_shop(provider) as shop:
         await save_account_with_methods(shop)
         vars(shop.double).update(fault)
-        report = await shop.post(CHECK_PATH)
+        report = await follow_instructions(shop)
         assert (report["state"], list(reasons_by_unpassed_step(report))) == ("failed", failed.split())
         assert all(fix in step["advice"] for step in report["steps"] if step["reason"])
         assert await replay(report) == states(report)
@@ -101,6 +102,7 @@ async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provid
             await shop.get("/v1/journal/provider"),
         )
         await shop.post(CHECK_PATH)
+        await shop.deliver_webhooks()
         report = await shop.post(f"{CHECK_PATH}/continue")
         assert (report["state"], reasons_by_unpassed_step(report)) == ("passed", {})
         assert (
@@ -142,7 +144,6 @@ async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provid
 
 @in_simulated_time
 async def test_test_payments_reveal_a_wrong_signing_secret_and_an_unlisted_fee(monkeypatch):
-    """A read-only check cannot detect either fault."""
     async with restorable_shop() as shop:
         await shop.connect("rk_test_1")
         await save_account_with_methods(shop)
@@ -170,9 +171,63 @@ async def test_the_console_shows_the_check_until_the_account_changes():
         shop.reachable = False
         assert "cannot be reached" in await owner.send({}, f"{page}/check")
         shop.reachable = True
-        assert "found no problem" in await owner.send({}, f"{page}/check")
+        assert "not finished" in await owner.send({}, f"{page}/check")
+        await shop.deliver_webhooks()
+        assert "found no problem" in await owner.send({"action": "continue"}, f"{page}/check")
         assert (await owner.client.get(f"{page}/check/file")).json() == await shop.get(CHECK_PATH)
         assert "found no problem" in await owner.open(page)
         await shop.settle()
         await save_account_with_methods(shop)
         assert "found no problem" not in await owner.open(page)
+
+
+@pytest.mark.parametrize(("has_worked", "meanwhile"), [(False, "waiting"), (True, "untested")])
+@in_simulated_time
+async def test_a_live_check_never_passes_a_wrong_signing_secret(has_worked, meanwhile):
+    async with restorable_shop() as shop:
+        await save_account_with_methods(shop)
+        if has_worked:
+            await shop.buy("Ada")
+        shop.double.signing_secret = "whsec_rolled"
+        assert states(await shop.post(CHECK_PATH))["test_webhook"] == meanwhile
+        await shop.deliver_webhooks()
+        await asyncio.sleep(61)
+        report = await shop.post(f"{CHECK_PATH}/continue")
+        assert (report["state"], reasons_by_unpassed_step(report)) == (
+            "failed",
+            {"test_webhook": "no_delivery"},
+        )
+
+
+@pytest.mark.parametrize("made_by_hand", [False, True])
+@in_simulated_time
+async def test_a_reconnected_account_renews_only_the_webhook_that_veltrix_made(made_by_hand):
+    """Stripe shows a secret only once. A test key was tried meanwhile, whose secret is of no use."""
+    async with restorable_shop() as shop:
+        await save_account_with_methods(shop)
+        if made_by_hand:
+            shop.double.endpoint_description = None
+        await shop.platform.organizer.delete("/v1/payment-account")
+        shop.double = await shop.connect("rk_test_1")
+        assert (await shop.save_account(notice_secret=""))["notice_secret_set"] != made_by_hand
+        expected = {"webhook": "signing_secret"} if made_by_hand else {}
+        assert reasons_by_unpassed_step(await follow_instructions(shop)) == expected
+
+
+@in_simulated_time
+async def test_a_test_account_does_not_inherit_the_secret_of_another():
+    async with restorable_shop() as shop:
+        await shop.connect("rk_test_1", read_only_resources=["webhook_endpoints"])
+        assert (await shop.save_account(notice_secret=""))["notice_secret_set"]
+        shop.double = await shop.connect("rk_test_2")
+        assert not (await shop.save_account(notice_secret=""))["notice_secret_set"]
+
+
+@in_simulated_time
+async def test_saving_the_key_again_replaces_a_secret_that_was_inherited():
+    async with restorable_shop() as shop:
+        await save_account_with_methods(shop)
+        shop.double = await shop.connect("rk_test_1")
+        await shop.save_account(notice_secret="whsec_rk_test_1")
+        await save_account_with_methods(shop)
+        assert reasons_by_unpassed_step(await follow_instructions(shop)) == {}

@@ -17,6 +17,7 @@ from generated.models import (
     EventPatch,
     PoolIn,
     RegisterBody,
+    RegistrationOut,
     RegistrationOutStatus,
     SeatIn,
     WaitlistIn,
@@ -55,6 +56,9 @@ page = list_registrations.sync(event.id, client=organizer)
 assert [item.id for item in page.items] == [created.registration.id]
 cancelled = cancel_registration.sync(created.link, client=public)
 assert cancelled.registration.status is RegistrationOutStatus.CANCELLED
+
+from_later_release = cancelled.registration.to_dict() | {"status": "paused"}
+assert RegistrationOut.from_dict(from_later_release).to_dict() == from_later_release
 
 rows = File(BytesIO(b"name,email,categories\nGrace Hopper,grace@example.org,regular\n"))
 report = import_registrations.sync_detailed(event.id, client=organizer, body=rows)

@@ -15,7 +15,14 @@ from veltrix.domain import limits
 from veltrix.domain.commands import ErasePerson
 from veltrix.domain.draws.model import DrawPhase, Entry
 from veltrix.domain.draws.protocol import EntryOutcome, Removal
-from veltrix.domain.facts import ADDRESS_CORRECTED, ERASURE, WITHDRAWAL_DEFERRED, Fact, FactKind
+from veltrix.domain.facts import (
+    ADDRESS_CORRECTED,
+    CONSENT_WITHDRAWN,
+    ERASURE,
+    WITHDRAWAL_DEFERRED,
+    Fact,
+    FactKind,
+)
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.admission import is_on_sale
@@ -101,7 +108,8 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
     """Return why this change to a listed entry is forbidden, or None if it is allowed."""
     event = context.event_state
     if event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN:
-        is_changed = fact.reason != ERASURE and _locked_fields(after) != _locked_fields(before)
+        only_removes_data = fact.reason in (ERASURE, CONSENT_WITHDRAWN)
+        is_changed = not only_removes_data and _locked_fields(after) != _locked_fields(before)
         return "entries have closed" if is_changed else None
     # `held_mailboxes` counts the mailboxes reserved for entries whose corrected address is unconfirmed.
     if fact.reason == ADDRESS_CORRECTED and event.counters.held_mailboxes >= limits.DRAW_CORRECTIONS_MAX:

@@ -116,7 +116,8 @@ class AccountChecks:
         "Check your payment account",
         ORGANIZER,
         "Tries each permission, and opens and abandons a checkout for each method. No money moves, and "
-        "nothing enters your books. With a test key, the check then waits for two test payments.",
+        "nothing enters your books. With a test key, the check then waits for two test payments. With "
+        "a live Stripe key, it waits for a webhook that proves the signing secret.",
         scope=Scope.ADMIN,
         replay="read",
         returns="The check",
@@ -133,8 +134,11 @@ class AccountChecks:
             notice_url=self._links.provider_webhook(account.provider, organizer),
             return_url=f"{self._links.base_url}/console/payment-account/check",
         )
-        await CheckRun(self._accounts.providers[account.provider], account, check, now_ms).start()
+        # Store the check first, because webhooks can arrive while its steps run.
+        check.steps["key"] = Step("key", CheckState.WAITING, "wait")
         await self._checks.update(organizer, _RECORD_ID, lambda _: check, now_ms)
+        await CheckRun(self._accounts.providers[account.provider], account, check, now_ms).start()
+        await self._save_results(organizer, check)
         # With a working API key, also refresh the permissions that are stored with the account.
         if check.steps["key"].state is CheckState.PASSED:
             await self._accounts.check_permissions(organizer)
@@ -144,7 +148,7 @@ class AccountChecks:
         "POST",
         "/v1/payment-account/check/continue",
         "continueAccountCheck",
-        "Continue the check of a test key",
+        "Continue the check of your payment account",
         ORGANIZER,
         "Call it after each test payment, and until no step is `waiting`.",
         scope=Scope.ADMIN,
@@ -155,13 +159,15 @@ class AccountChecks:
     async def advance(self, request: HttpRequest, organizer: str) -> AccountCheckOut:
         (account, check), now_ms = await self._load(organizer), self._ports.clock.now_ms()
         await CheckRun(self._accounts.providers[account.provider], account, check, now_ms).advance()
+        await self._save_results(organizer, check)
+        return await self.read(request, organizer)
 
+    async def _save_results(self, organizer: str, check: Check) -> None:
         def with_new_webhooks(stored: Check | None) -> Check | None:
             """Keep the webhooks that arrived while the steps ran. Store nothing if a new check has begun."""
             return replace(check, webhooks=stored.webhooks) if stored and stored.id == check.id else None
 
-        await self._checks.update(organizer, _RECORD_ID, with_new_webhooks, now_ms)
-        return await self.read(request, organizer)
+        await self._checks.update(organizer, _RECORD_ID, with_new_webhooks, self._ports.clock.now_ms())
 
     async def record_webhook(self, organizer: str, payment: str) -> None:
         """Note that the provider's webhook arrived for a test payment, whose id starts with the check's

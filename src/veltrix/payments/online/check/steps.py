@@ -40,12 +40,12 @@ CHECK_PAYMENT_PREFIX: Final = "chk_"
 
 
 class CheckState(StrEnum):
-    """`waiting`: continue the check later, or after visiting `url`. `untested`: the key cannot show it."""
+    """`waiting`: continue the check later, or after visiting `url`. `untested`: nothing has shown it."""
 
     FAILED = "failed"
     WAITING = "waiting"
     PASSED = "passed"
-    UNTESTED = "untested"  # the step cannot be tested with this API key
+    UNTESTED = "untested"
 
 
 class Step(msgspec.Struct):
@@ -123,8 +123,10 @@ class CheckRun:
         await self.advance()
 
     async def advance(self) -> None:
-        """Run the steps that need test payments, until a step has to wait or the first payment fails."""
+        """Run the steps that need a webhook or test payments, until one waits or the first payment fails."""
         if not self._account.test:
+            if self._expects_expiry_webhook():
+                await self._run("test_webhook", self._check_signing_secret)
             return
         for name, action in (
             ("test_payment", partial(self._require_paid, name="refunded", instruction="pay")),
@@ -180,20 +182,38 @@ class CheckRun:
 
     async def _check_webhook(self) -> None:
         account = self._account
-        if account.provider == "stripe" and not account.notice_secret:
-            raise _NotPassed("no_webhook")
+        lacks_secret = account.provider == "stripe" and not account.notice_secret
         if account.notice_secret_check is SecretCheck.REFUSED:
             raise _NotPassed("signing_secret")
         try:
             endpoint = await self._provider.endpoint(self._credentials, self._check.notice_url)
         except NotPermitted:
+            if lacks_secret:
+                raise _NotPassed("no_webhook") from None
             raise _NotPassed("permission", CheckState.UNTESTED) from None
         if endpoint is None:
             raise _NotPassed("private_url" if self._is_mollie else "no_webhook")
+        if lacks_secret:
+            raise _NotPassed("signing_secret")
         if not endpoint.enabled:
             raise _NotPassed("webhook_disabled")
         if endpoint.missing_events:
             raise _NotPassed("webhook_events", detail=", ".join(endpoint.missing_events))
+
+    def _expects_expiry_webhook(self) -> bool:
+        """Whether the check has closed a checkout at Stripe, which reports that with a signed webhook."""
+        working = {
+            step.name.partition("/")[0]
+            for step in self._check.steps.values()
+            if step.state is not CheckState.FAILED
+        }
+        return not self._is_mollie and {"webhook", "method"} <= working
+
+    async def _check_signing_secret(self) -> None:
+        """Require a webhook about this check. If an earlier one was valid, the result need not wait."""
+        if not self._check.webhooks:
+            was_valid = self._account.notice_secret_check is SecretCheck.ACCEPTED
+            raise self._wait_or_fail("no_delivery", CheckState.UNTESTED if was_valid else CheckState.WAITING)
 
     async def _open_checkout(self, name: str, method: str) -> ProviderPayment:
         check = self._check
@@ -236,11 +256,11 @@ class CheckRun:
             )
         return payment
 
-    def _wait_or_fail(self, reason: str) -> _NotPassed:
+    def _wait_or_fail(self, reason: str, meanwhile: CheckState = CheckState.WAITING) -> _NotPassed:
         """Return a waiting outcome, or a failure with this reason once the wait has timed out."""
         waited_ms = self._now_ms - self._check.waiting_ms.setdefault(reason, self._now_ms)
         is_late = waited_ms >= limits.ACCOUNT_CHECK_PATIENCE_MS
-        return _NotPassed(reason) if is_late else _NotPassed("wait", CheckState.WAITING)
+        return _NotPassed(reason) if is_late else _NotPassed("wait", meanwhile)
 
     async def _check_refund(self) -> None:
         """Refund the first test payment, and check that the provider lists exactly this refund."""
