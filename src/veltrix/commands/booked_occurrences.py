@@ -27,7 +27,8 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.money.course_fees import course_fees
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
-from veltrix.domain.money.refunds import cancellation_refund_percent, may_return
+from veltrix.domain.money.refunds import cancellation_refund_percent
+from veltrix.domain.money.returns import judge_return
 from veltrix.domain.orders.registration import ACTIVE, MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.bridge.accounts import account_of
@@ -435,15 +436,9 @@ def may_cancel_occurrence(occurrence: BookedOccurrence, now_ms: int) -> bool:
     """Whether the holder can cancel this occurrence now."""
     registration, event = occurrence.registration, occurrence.event
     too_late = event.status in (EventStatus.CANCELLED, EventStatus.ENDED) or event.spec.has_begun(now_ms)
-    if (
-        too_late
-        or registration.status not in ACTIVE
-        or any(ticket.checked_in_ms is not None for ticket in registration.seats)
-    ):
+    if too_late or registration.status not in ACTIVE:
         return False
-    return registration.status is not RegistrationStatus.CONFIRMED or may_return(
-        event.spec, registration, now_ms
-    )
+    return judge_return(event.spec, registration, None, now_ms).is_offered
 
 
 def refund_and_fee_if_cancelled(
@@ -459,9 +454,7 @@ def refund_and_fee_if_cancelled(
     for registration, event in occurrences:
         if not has_refund_terms(BookedOccurrence(registration, event), now_ms):
             continue
-        cancelled_registration = if_cancelled(
-            event, registration, {ticket.number for ticket in registration.active_tickets()}, now_ms
-        )
+        cancelled_registration = if_cancelled(event, registration, None, now_ms)
         before, after = (
             holder_statement([(event, registration)]),
             holder_statement([(event, cancelled_registration)]),

@@ -524,6 +524,8 @@ ORDER_PAGE_DATES_SEARCHED: Final = 60  # for room; the dialog for another date s
 CODE_REPAIR_SHOWN_MS: Final = 14 * 86_400_000  # how long a task reports repaired codes
 """How long after its planned end an event can be rescheduled or cancelled."""
 FULL_REFUND_DAYS: Final = 14  # after an event was moved
+REFUND_CUTOFFS_MAX: Final = 50
+"""For how many of its postponements an event remembers the lapsed refunds."""
 KEYS_DESTROYED_POLL_S: Final = 0.1
 KEYS_DESTROYED_AT_ONCE: Final = 5_000
 SELECTED_REGISTRATIONS_MAX: Final = 200  # registrations that a request names

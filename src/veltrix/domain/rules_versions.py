@@ -133,7 +133,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     ChangeEvent: {"note": 12, "silent": 12, "rescheduling": 13, "keep_sold_vat": 14},
     Draw: {"proves_winners": 12, "publishes_removals": 13},
     EventSpec: {name: setting.since for name, setting in SETTINGS.items() if setting.since > BASE_RULES}
-    | {"quantity_discounts": 12, "hall": 12, "postponed_ms": 14},
+    | {"quantity_discounts": 12, "hall": 12, "postponed_ms": 14, "refund_cutoffs": 14},
     Question: dict.fromkeys(
         ("help", "only_if", "minimum", "maximum", "min_age", "max_age", "allow_later"), 12
     )
@@ -183,6 +183,8 @@ class Fix(Enum):
     REAL_REFUNDS = 14, "no refunds of real money to test cards"
     POSTPONEMENT = 14, "postponing without a date, and moving an unattended event for 90 days"
     INVOICES_NAME_SLOTS = 14, "invoices that name each workshop and its day"
+    UNIFORM_RETURNS = 14, "refunds that leave used group tickets and donations alone"
+    REFUNDS_STAY_LAPSED = 14, "lapsed refunds that stay lapsed when an event moves"
     MESSAGES_FOLLOW_EVENT = 14, "scheduled messages that move with their event"
     OCCURRENCE_SPANS_SLOTS = 14, "dates of a series that start with their first slot"
 

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Set
 from copy import copy
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 from msgspec import UNSET
@@ -35,12 +35,14 @@ from veltrix.domain.accounts.account import (
 )
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.events.event import Event, EventStatus, TicketType
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.day_refunds import apply_missed_reductions, pending_days
-from veltrix.domain.money.fees import charge_cancellation_fees, waive_fees_for_cancelled_times
+from veltrix.domain.money.fees import apply_return
 from veltrix.domain.money.orders import refund_recipient
 from veltrix.domain.money.repricing import reprice_ticket, share_quantity_discount
+from veltrix.domain.money.returns import ReturnedBy, judge_return
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration, RegistrationStatus, Ticket
 from veltrix.domain.passes import apply_withdrawal
 from veltrix.domain.rules.admission import ticket_code_at
@@ -420,18 +422,17 @@ def _add_funds(line: PaymentLine, funds: Funds) -> None:
         line.failed_minor += funds.amount_minor if funds.refund else 0
 
 
-def if_cancelled(event: Event, registration: Registration, numbers: Set[int], now_ms: int) -> Registration:
-    """Return the registration as it would be if its holder cancelled these tickets now."""
+def if_cancelled(
+    event: Event,
+    registration: Registration,
+    ticket: Ticket | None,
+    now_ms: int,
+    by: ReturnedBy = ReturnedBy.CONTACT,
+) -> Registration:
+    """Return the registration as it would be after the return of a ticket, or of the whole order for None."""
     registration = _with_day_refunds(event, registration)
     after = _settled_copy(event, registration)
-    if all(ticket.number in numbers for ticket in registration.tickets_and_donations()):
-        after.status = RegistrationStatus.CANCELLED
-    else:
-        after.seats = tuple(
-            replace(ticket, active=False) if ticket.number in numbers else ticket for ticket in after.seats
-        )
-    numbers_with_fee = waive_fees_for_cancelled_times(event, registration, after, numbers)
-    charge_cancellation_fees(event, registration, after, numbers_with_fee, now_ms)
+    apply_return(event, registration, after, judge_return(event.spec, registration, ticket, now_ms, by))
     settle(event, after)
     return after
 
@@ -444,6 +445,7 @@ def if_decided(
     keep: bool = False,
     from_day: str = "",
     unused: bool = False,
+    rules: int = NEWEST_RULES,
 ) -> Registration:
     """Return the registration as it would be after the organizer decides on a refund.
 
@@ -462,11 +464,14 @@ def if_decided(
             from_day=from_day or UNSET,
             unused=unused or UNSET,
         ),
+        rules,
     )
     return after
 
 
-def granted_refund_minor(event: Event, registration: Registration, percent: int = 0) -> int:
+def granted_refund_minor(
+    event: Event, registration: Registration, percent: int = 0, rules: int = NEWEST_RULES
+) -> int:
     """Return the amount owed if the organizer waives all open fees; 0 if that changes nothing.
 
     With `percent`, return the amount that this discount adds to the refund.
@@ -474,18 +479,22 @@ def granted_refund_minor(event: Event, registration: Registration, percent: int 
     before = statement_of(event, registration)
     if not before.paid_minor:
         return 0
-    after = statement_of(event, if_decided(event, registration, percent=percent))
+    after = statement_of(event, if_decided(event, registration, percent=percent, rules=rules))
     if percent:
         return max(0, after.refundable_minor - before.refundable_minor)
     return after.owed_minor if after.owed_minor > before.owed_minor else 0
 
 
-def remainder_refund_minor(event: Event, registration: Registration, from_day: str) -> int:
+def remainder_refund_minor(
+    event: Event, registration: Registration, from_day: str, rules: int = NEWEST_RULES
+) -> int:
     """Return the additional refund for a cancelled event's days from `from_day` on.
 
     If `from_day` is empty, return the additional refund for unused tickets.
     """
-    after = statement_of(event, if_decided(event, registration, from_day=from_day, unused=not from_day))
+    after = statement_of(
+        event, if_decided(event, registration, from_day=from_day, unused=not from_day, rules=rules)
+    )
     return max(0, after.owed_minor - statement_of(event, registration).owed_minor)
 
 

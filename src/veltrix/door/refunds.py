@@ -12,7 +12,6 @@ completes only what is missing.
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
@@ -20,16 +19,18 @@ from msgspec import UNSET
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.holder_versions import verify_ticket
 from veltrix.commands.submitter import CommandSubmitter
-from veltrix.domain.accounts.account import DOOR_SOURCES, MoneySource, Pot
+from veltrix.domain.accounts.account import DOOR_SOURCES, MoneySource
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.commands import Cancel, RecordRefund
 from veltrix.domain.events.event import Event, EventStatus
-from veltrix.domain.money.allocation import bookkeeper_of, settle
-from veltrix.domain.money.fees import charge_cancellation_fees, waive_fees_for_cancelled_times
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.money.allocation import bookkeeper_of
+from veltrix.domain.money.returns import ReturnedBy, judge_return
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.rules.refunds import refundable_at_door
 from veltrix.domain.rules_versions import Fix, Since
-from veltrix.domain.statement import statement_of
+from veltrix.domain.statement import if_cancelled, statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, registration_after
 from veltrix.door.rights import with_addons
@@ -101,33 +102,30 @@ class DoorRefundOperations:
         needs_cancelling = (
             ticket.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
         )
-        if needs_cancelling and any(member.checked_in_ms is not None for member in group):
-            raise Problem(Refusal.ALREADY_CHECKED_IN.value)
         commands = DoorCommands(
             self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, body=ticket.number
         )
         already_refunded = await self._already_refunded(commands)
-        # Require a payment at the door, even if fees will use it up. A retry may find that money already
-        # gone.
-        paid_at_door = _refundable(
-            _preview_cancellation(event, registration, ticket_numbers) if needs_cancelling else registration,
-            ticket_numbers,
-        )
-        if not (
-            paid_at_door or already_refunded or await self._cancelled_without_refund(commands, ticket_numbers)
-        ):
+        now_ms = self._clock.now_ms()
+
+        def amounts_if_returned(by: ReturnedBy) -> Counter[MoneySource]:
+            after = (
+                if_cancelled(event, registration, ticket, now_ms, by) if needs_cancelling else registration
+            )
+            return _refundable(after, ticket_numbers)
+
+        # Require a payment at the door, even if fees will use it up. A retry may find that money gone.
+        has_money = amounts_if_returned(ReturnedBy.ORGANIZER) or already_refunded
+        verdict = judge_return(event.spec, registration, ticket, now_ms, ReturnedBy.BOX_OFFICE)
+        if verdict.refusal and (needs_cancelling or not has_money):
+            raise Problem(Refusal.ALREADY_CHECKED_IN.value)
+        if not (has_money or await self._cancelled_without_refund(commands, ticket_numbers)):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         # Older versions of the business rules charge no cancellation fees at the box office.
         applies_refund_terms = await self._submitter.gateway.has_rules(
             cached_event.partition, Fix.DOOR_KEEPS_FEES.since
         )
-        fees_at_ms = self._clock.now_ms() if applies_refund_terms else None
-        amounts = _refundable(
-            _preview_cancellation(event, registration, ticket_numbers, fees_at_ms)
-            if needs_cancelling
-            else registration,
-            ticket_numbers,
-        )
+        amounts = amounts_if_returned(ReturnedBy.BOX_OFFICE if applies_refund_terms else ReturnedBy.ORGANIZER)
         if not body.dry_run:
             if needs_cancelling and not already_refunded:
                 cancel = Cancel(registration.id, ticket.number, returned=applies_refund_terms or UNSET)
@@ -201,35 +199,12 @@ async def _record_refunds(
         await commands.submit(source, refund)
 
 
-def _preview_cancellation(
-    event: Event, registration: Registration, ticket_numbers: tuple[int, ...], fees_at_ms: int | None = None
-) -> Registration:
-    """Return the registration as it would be after cancelling these tickets.
-
-    If `fees_at_ms` is given, the buyer's cancellation fees for that time are charged.
-    """
-    tickets = (
-        replace(ticket, active=False) if ticket.number in ticket_numbers else ticket
-        for ticket in registration.seats
-    )
-    after = replace(registration, seats=tuple(tickets))
-    if fees_at_ms is not None:
-        active_numbers = {
-            ticket.number for ticket in registration.active_tickets() if ticket.number in ticket_numbers
-        }
-        numbers_with_fee = waive_fees_for_cancelled_times(event, registration, after, active_numbers)
-        charge_cancellation_fees(event, registration, after, numbers_with_fee, fees_at_ms)
-    settle(event, after)  # reallocates the payments to the remaining prices and fees
-    return after
-
-
 def _refundable(registration: Registration, ticket_numbers: tuple[int, ...]) -> Counter[MoneySource]:
     """Return the refundable door payments for these tickets by payment method, excluding retained fees."""
     bookkeeper = bookkeeper_of(registration)
     amounts = Counter[MoneySource]()
-    # Payments are split into parts by ticket number (`seat`) and by purpose (`pot`), such as a fee.
-    for part in bookkeeper.refundable():
+    for part in refundable_at_door(registration, bookkeeper.refundable(), ticket_numbers, NEWEST_RULES):
         source = bookkeeper.payments[part.payment].source
-        if part.seat in ticket_numbers and part.pot is not Pot.FEE and source in DOOR_SOURCES:
+        if source in DOOR_SOURCES:
             amounts[source] += bookkeeper.funds[part]
     return amounts

@@ -432,6 +432,7 @@ class EventOperations:
             series=request.series
             or (None if old_series is None else edited_occurrence(old_series, event.spec, spec)),
             postponed_ms=event.spec.postponed_ms if spec.starts_local == event.spec.starts_local else None,
+            refund_cutoffs=event.spec.refund_cutoffs,
         )
         published = event.status is not EventStatus.DRAFT
         if published and not faults and "full_refund_until" not in patch:

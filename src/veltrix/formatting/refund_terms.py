@@ -6,7 +6,8 @@ from collections.abc import Sequence
 
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.terms import QuantityDiscount
-from veltrix.domain.money.refunds import full_refund_for, usable_terms
+from veltrix.domain.money.refunds import usable_terms
+from veltrix.domain.money.returns import full_refund_for
 from veltrix.domain.orders.registration import PromisedRefund, Registration
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.formatting.formats import format_percent

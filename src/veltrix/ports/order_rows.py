@@ -53,7 +53,7 @@ class Label(IntFlag):
 
     INVOICED = auto()
     MONEY_KEPT = auto()
-    """The event is cancelled, and the order has money that could be refunded."""
+    """The event is cancelled, and the order has money for tickets that could be refunded."""
     DEBTOR = auto()
     """A bank transfer may be meant for the order: an amount is due, or the order has expired unpaid."""
     RELEASABLE = auto()

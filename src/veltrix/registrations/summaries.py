@@ -57,6 +57,12 @@ class PaymentTotals(msgspec.Struct):
     undecided_minor: int  # the part of `refund_minor` that the organizer has yet to refund or retain
     charged_back_minor: int  # the payments that have been offset against chargebacks
     withdrawn_minor: int  # what banks have taken back in chargebacks
+    donated_minor: int
+
+    @property
+    def ticket_money_minor(self) -> int:
+        """What has been paid for tickets and not refunded, without fees and donations."""
+        return self.paid_minor - self.fee_minor - self.donated_minor
 
 
 class HourTotal(msgspec.Struct):
@@ -159,6 +165,7 @@ class SummaryOperations:
                     "undecided",
                     "charged_back",
                     "withdrawn",
+                    "donated",
                 )
             )
             payments = PaymentTotals(

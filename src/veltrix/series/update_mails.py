@@ -12,7 +12,7 @@ from msgspec import UNSET
 from veltrix.domain.mail.announcements import ScheduleMove, changes_since, schedule_moves
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.money.refunds import full_refund_for
+from veltrix.domain.money.returns import full_refund_for
 from veltrix.domain.slots.schedule import party_schedule, scheduled_for, slots_span
 from veltrix.domain.statement import statement_of
 from veltrix.formatting.event_changes import NO_CHANGE, ChangeText, change_text

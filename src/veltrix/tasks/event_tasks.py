@@ -99,7 +99,7 @@ class EventTaskFinder:
         if event.status in UPCOMING and ticket_type_questions(event.spec.form):
             tasks.append(await self._missing_answers(event))
         if event.status is EventStatus.CANCELLED and not event.spec.archived:
-            tasks.append(Task(TaskKind.MONEY_KEPT, event.id, money.get("payers", 0)))  # orders to refund
+            tasks.append(Task(TaskKind.MONEY_KEPT, event.id, orders.count(Label.MONEY_KEPT)))
         test_mode = orders.totals["practice"]
         paid_minor = money.get("paid", 0) - test_mode.get("paid", 0)
         return [task for task in tasks if task.count], paid_minor, test_mode.get("tickets", 0), expiries_ms

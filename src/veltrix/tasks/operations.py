@@ -13,7 +13,7 @@ import msgspec
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.encoding.change_webhooks import PublicTask
@@ -77,6 +77,7 @@ class FoundInEvent(msgspec.Struct):
     total: int
     orders: list[FoundOrder]
     invitations: list[FoundInvitation]
+    cancelled: bool
 
 
 class SearchResult(msgspec.Struct):
@@ -170,7 +171,8 @@ class TaskOperations:
             invited = await self._matching_invitations(event, text) if event_id in inviting_events else []
             if (orders := await self._orders(ids[: limits.SEARCH_ALL_ORDERS])) or invited:
                 label = event_label(event, self._formatter(request))
-                result.events.append(FoundInEvent(event_id, label, len(ids), orders, invited))
+                is_cancelled = event.status is EventStatus.CANCELLED
+                result.events.append(FoundInEvent(event_id, label, len(ids), orders, invited, is_cancelled))
         result.events.sort(key=lambda matches: sort_keys[matches.event], reverse=True)
         return result
 

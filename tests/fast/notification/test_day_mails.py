@@ -48,6 +48,7 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.money.returns import ReturnedBy
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.public_facts import is_public
 from veltrix.formatting.formatter import Formatter
@@ -267,7 +268,7 @@ async def test_cancelling_before_or_after_the_refund_job_gives_the_same_totals(a
     await refund_day(harness, event, "day-2", ada)
     view = await harness.view(event)
     preview = preview_cancellation(
-        view, latest_version(harness, bo), {bo.seats[0].number}, harness.clock.ms, {}
+        view, latest_version(harness, bo), bo.seats[0], harness.clock.ms, ReturnedBy.CONTACT, {}
     )
     assert preview.fee_minor == 3_750  # half of the €75 that remain after the day's refund
     sums = []
@@ -379,7 +380,9 @@ async def test_pending_refund_appears_in_the_cancellation_preview_but_not_in_lat
     assert "€" not in body and "refund" not in body
     view = await harness.view(event)
     now_ms = harness.clock.ms
-    preview = preview_cancellation(view, latest_version(harness, ada), {ada.seats[0].number}, now_ms, {})
+    preview = preview_cancellation(
+        view, latest_version(harness, ada), ada.seats[0], now_ms, ReturnedBy.CONTACT, {}
+    )
     description = " ".join(describe_cancellation(preview, "EUR", "", Formatter("en", now_ms)))
     assert "no further refund" in description and "€25" in description
 

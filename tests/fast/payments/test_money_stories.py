@@ -19,6 +19,7 @@ from tests.support.money_stories.story import (
     BOOKS_SEEDS,
     BOX_OFFICE_SEEDS,
     DAYS_EVERY,
+    FIRST_GALA_SEED,
     FIRST_VENUE_SEED,
     IMPORT_EVERY,
     INVOICE_SEEDS,
@@ -80,6 +81,7 @@ def test_laws_hold_without_the_feed_and_with_restarts(fault, full):
         *range(IMPORT_EVERY, 6 * IMPORT_EVERY, IMPORT_EVERY),
         *range(PARTIAL_REFUNDS_EVERY, 4 * PARTIAL_REFUNDS_EVERY, PARTIAL_REFUNDS_EVERY),
         *range(DAYS_EVERY, 5 * DAYS_EVERY, DAYS_EVERY),
+        *range(FIRST_GALA_SEED, FIRST_GALA_SEED + 8),
     ],
 )
 def test_random_story_violates_no_invariant(seed):

@@ -9,7 +9,7 @@ from itertools import product
 
 import pytest
 
-from tests.support.matrix.axes import APPROVALS, DATE_CHANGES, DRAWS, FEATURES, INTERLUDES, Way
+from tests.support.matrix.axes import APPROVALS, DATE_CHANGES, DRAWS, FEATURES, INTERLUDES, Way, WayOut
 from tests.support.matrix.cells import cells_of
 from tests.support.matrix.exceptions import differences_of
 from tests.support.matrix.model import Model
@@ -44,15 +44,30 @@ WAYS_BY_COMMAND = {
     "JoinOccurrence": DATE_CHANGES,
 }
 """The commands that can give someone a ticket, and the ways in the matrix that exercise them."""
+WAYS_OUT_BY_COMMAND = {
+    "Cancel": (
+        WayOut.HOLDER_CANCELS_ORDER,
+        WayOut.HOLDER_CANCELS_TICKET,
+        WayOut.STAFF_CANCEL_TICKET,
+        WayOut.BULK_CANCELLATION,
+    ),
+    "ReturnMoney": (
+        WayOut.PART_OF_PRICE,
+        WayOut.PART_OF_CANCELLED_EVENT,
+        WayOut.UNUSED_OF_CANCELLED_EVENT,
+        WayOut.ALL_OF_CANCELLED_EVENT,
+    ),
+    "RecordRefund": (WayOut.BOX_OFFICE, WayOut.BOX_OFFICE_OF_CANCELLED_EVENT),
+}
 OTHER_COMMANDS = {
     "change the event": "CreateEvent ChangeEvent OpenEvent CloseEvent CancelEvent EndEvent DeleteEvent",
     "change a day": "MoveDay CancelDay",
     "prepare a draw": "CloseDraw FixRound ConfirmPublication GiveUpBeacon",
-    "end an order": "Decline ReleaseHold ExpireHold Cancel LeaveOccurrence EndTestMode Withdraw",
+    "end an order": "Decline ReleaseHold ExpireHold LeaveOccurrence EndTestMode Withdraw",
     "keep an order's places": "ConfirmHold ExtendHold CorrectHold ChangeSeats CheckIn Remind FollowEvent",
     "count a pass's visits": "ReturnVisit CorrectPass",
     "concern payments": "ReversePayment SettleAccount QuestionPayment OpenPayment ClosePayment IssueInvoice",
-    "concern refunds": "RefundDay ReturnMoney BeginRefund EndRefund RecordDispute RecordRefund",
+    "concern refunds": "RefundDay BeginRefund EndRefund RecordDispute",
     "concern personal data": "ChangeAnswers ErasePerson RemoveAttendee AttributeKey",
     "concern the log": "AdoptRules CorrectTime MarkRestored",
 }
@@ -83,10 +98,10 @@ def names_in(table):
 
 def test_every_command_is_in_the_matrix_or_exempt():
     """A new command needs a way in the matrix, or a reason in `OTHER_COMMANDS`."""
-    assert {command.__name__ for command in KINDS.values()} - WAYS_BY_COMMAND.keys() == names_in(
-        OTHER_COMMANDS
-    )
+    covered = {*WAYS_BY_COMMAND, *WAYS_OUT_BY_COMMAND}
+    assert {command.__name__ for command in KINDS.values()} - covered == names_in(OTHER_COMMANDS)
     assert {way for ways in WAYS_BY_COMMAND.values() for way in ways} == set(Way)
+    assert {way for ways in WAYS_OUT_BY_COMMAND.values() for way in ways} == set(WayOut)
 
 
 def test_every_setting_is_in_a_cell_or_declared_irrelevant():

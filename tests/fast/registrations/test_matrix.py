@@ -7,8 +7,8 @@ option, only a sample runs.
 
 import pytest
 
-from tests.support.matrix.axes import Way
-from tests.support.matrix.cells import cells_of
+from tests.support.matrix.axes import Way, WayOut
+from tests.support.matrix.cells import cells_ending_with, cells_of
 from tests.support.matrix.playing import find_mismatches
 
 
@@ -16,4 +16,10 @@ from tests.support.matrix.playing import find_mismatches
 def test_every_way_to_a_ticket_matches_the_checkout_outcome_and_price(way, full):
     """Page, order, mail, invoice, refund and check-in agree, apart from the declared exceptions."""
     faults = find_mismatches(cells_of(way, full=full))
+    assert not faults, "\n".join(faults)
+
+
+@pytest.mark.parametrize("way_out", WayOut)
+def test_every_way_out_refunds_what_the_model_and_its_preview_say(way_out, full):
+    faults = find_mismatches(cells_ending_with(way_out, full=full))
     assert not faults, "\n".join(faults)

@@ -1,7 +1,8 @@
-"""The three axes of the combinatorial sales tests, as plain data.
+"""The four axes of the combinatorial sales tests, as plain data.
 
 A way is how a person gets a ticket. A feature is an event setting, such as numbered seats. An interlude is
-something that happens between the start and the end of the way, such as a price rise.
+something that happens between the start and the end of the way, such as a price rise. A way out is how
+the money goes back.
 
 Ways and features are configured by a `Sale`: fragments of the API bodies for the `event`, the tested
 `ticket_type`, the `order` and each ordered ticket (`seat`). `|` merges the fragments of two sales.
@@ -12,6 +13,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum, auto
+from typing import NamedTuple
 
 from tests.support.matrix.sales import (
     BEFORE_EVENT,
@@ -235,3 +237,42 @@ INTERLUDES = {
     "invitation is required": Interlude(Sale(event={"invited_only": True})),
     "question is added": Interlude(Sale(event=_question("club", "text", version=2))),
 }
+
+
+class WayOut(StrEnum):
+    """A way to a refund. A way for one ticket takes the order's last."""
+
+    HOLDER_CANCELS_ORDER = auto()
+    HOLDER_CANCELS_TICKET = auto()
+    STAFF_CANCEL_TICKET = auto()
+    BULK_CANCELLATION = auto()
+    BOX_OFFICE = auto()
+    PART_OF_PRICE = auto()
+    PART_OF_CANCELLED_EVENT = auto()
+    UNUSED_OF_CANCELLED_EVENT = auto()
+    ALL_OF_CANCELLED_EVENT = auto()
+    BOX_OFFICE_OF_CANCELLED_EVENT = auto()
+
+    @property
+    def follows_cancelled_event(self) -> bool:
+        return self.endswith("cancelled_event")
+
+
+PARTIAL_PERCENT = 20
+
+
+class Prelude(StrEnum):
+    """What happens to a paid order before the way out."""
+
+    NOTHING = auto()
+    USED = auto()
+    """The last person of the last ticket is checked in, while the terms still promise a refund."""
+    PASSED_ON = auto()
+    RAIN_DATE = auto()
+    """The event begins, and is moved with its used tickets valid again."""
+    RAIN_DATE_WITH_OFFER = auto()
+
+
+class Ending(NamedTuple):
+    prelude: Prelude
+    way_out: WayOut

@@ -7,6 +7,7 @@ event before the tickets are issued.
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import cached_property, reduce
+from itertools import product
 from operator import or_
 from random import Random
 
@@ -17,8 +18,11 @@ from tests.support.matrix.axes import (
     INTERLUDES,
     SERIES_WAYS,
     WAY_SETTINGS,
+    Ending,
     Interlude,
+    Prelude,
     Way,
+    WayOut,
 )
 from tests.support.matrix.sales import BASE, Sale
 
@@ -38,6 +42,15 @@ COMBINATIONS_IN_FULL = 10
 """Random feature combinations for each way and interlude, in a full run."""
 COMBINATION_SHARE = 0.25
 """The share of those pairs that get one combination in a sampled run."""
+RETURNED_FEATURES = (
+    ("donation", "group ticket", "extra"),
+    ("second ticket cheaper", "invoice"),
+    ("donation", "limited code", "invoice"),
+    ("group ticket", "group discount", "tables"),
+    ("extra", "chosen price"),
+)
+"""The features that meet every ending. A sampled run takes the first two combinations, at the checkout."""
+RETURNED_WAYS = (Way.CHECKOUT, Way.ORGANIZER_ADDS, Way.BOX_OFFICE, Way.APPROVAL)
 
 
 @dataclass(frozen=True)
@@ -45,9 +58,12 @@ class Cell:
     way: Way
     features: tuple[str, ...]
     interlude_name: str
+    ending: Ending | None = None
+    """None if the buyer returns one ticket and uses the other."""
 
     def __str__(self) -> str:
-        return f"{self.way} | {', '.join(self.features) or 'no feature'} | {self.interlude_name}"
+        features = ", ".join(self.features) or "no feature"
+        return " | ".join((self.way, features, self.interlude_name, *(self.ending or ())))
 
     @property
     def interlude(self) -> Interlude:
@@ -69,6 +85,18 @@ class Cell:
 
 def cells_of(way: Way, *, full: bool, seed: int = 0) -> list[Cell]:
     return [cell for interlude in INTERLUDES for cell in _cells_with(way, interlude, full=full, seed=seed)]
+
+
+def cells_ending_with(way_out: WayOut, *, full: bool) -> list[Cell]:
+    """Return cells for events of a single day, whose door admits before the refund terms lapse."""
+    sales = (
+        product(RETURNED_WAYS, RETURNED_FEATURES) if full else product([Way.CHECKOUT], RETURNED_FEATURES[:2])
+    )
+    return [
+        Cell(way, ("single day", *features), MAIN_INTERLUDE, Ending(prelude, way_out))
+        for way, features in sales
+        for prelude in Prelude
+    ]
 
 
 def _cells_with(way: Way, interlude: str, *, full: bool, seed: int) -> list[Cell]:

@@ -16,7 +16,15 @@ from datetime import datetime
 from fractions import Fraction
 from math import ceil
 
-from tests.support.matrix.axes import AMENDING_WAYS, FILE_QUESTION, WAYS_KEEPING_SEATS, Way
+from tests.support.matrix.axes import (
+    AMENDING_WAYS,
+    FILE_QUESTION,
+    PARTIAL_PERCENT,
+    WAYS_KEEPING_SEATS,
+    Prelude,
+    Way,
+    WayOut,
+)
 from tests.support.matrix.cells import Cell
 from tests.support.matrix.exceptions import Difference, IncompatibleWith, Policy, Rule, lacking_fields
 from tests.support.matrix.sales import (
@@ -55,7 +63,7 @@ class Outcome:
     tickets: tuple[Ticket, ...]
     total_minor: int
     refund_minor: int
-    """The refund in cents if the buyer then cancels the first ticket."""
+    """The refund in cents by the cell's way out, or else if the buyer cancels the first ticket."""
 
 
 class Model:
@@ -85,6 +93,8 @@ class Model:
         tickets = [self._ticket(item) for item in usable if item]
         # Tickets that the buyer did not give up still count for a quantity discount.
         total = self._total(tickets, len(items))
+        if self._cell.ending:
+            return Outcome(tuple(tickets), total, self._refund_of_ending(tickets, total))
         # Cancelling the first ticket may cost the others their discount, which reduces the refund.
         first_ticket_value = total - self._total(tickets[1:], len(items) - 1)
         if Rule.RETURN_KEEPS_DISCOUNTS in self._differences:
@@ -96,6 +106,31 @@ class Model:
         values = [first_ticket_value - sum(extras), *extras]
         refund = sum(ceil(Fraction(value * refund_percent, 100)) for value in values)
         return Outcome(tuple(tickets), total, refund)
+
+    def _refund_of_ending(self, tickets: list[Ticket], total: int) -> int:
+        """Return what goes back without a further decision of the organizer."""
+        prelude, way_out = self._cell.ending
+        terms = self._sale.event["refund_steps"][0]["percent"]
+        promised = {Prelude.RAIN_DATE: 0, Prelude.RAIN_DATE_WITH_OFFER: 100}.get(prelude, terms)
+        first = self._total(tickets[:1], len(tickets))
+        donation = first if tickets[0].item["category"] == DONATION else 0
+        used = total - first if prelude is Prelude.USED else 0
+        # A holder who returns the last ticket loses the quantity discount of the first.
+        returned = 0 if used else total - self._total(tickets[:1], 1)
+        holders_part = total - donation if prelude is Prelude.PASSED_ON else total
+        value, percent = {
+            WayOut.HOLDER_CANCELS_ORDER: (0 if used else holders_part, promised),
+            WayOut.HOLDER_CANCELS_TICKET: (returned, promised),
+            WayOut.BOX_OFFICE: (returned, promised),
+            WayOut.STAFF_CANCEL_TICKET: (total - first - used, promised),
+            WayOut.BULK_CANCELLATION: (total - donation - used, promised),
+            WayOut.PART_OF_PRICE: (total - donation, PARTIAL_PERCENT),
+            WayOut.PART_OF_CANCELLED_EVENT: (total - donation, PARTIAL_PERCENT),
+            WayOut.UNUSED_OF_CANCELLED_EVENT: (total - donation - used, 100),
+            WayOut.ALL_OF_CANCELLED_EVENT: (total, 100),
+            WayOut.BOX_OFFICE_OF_CANCELLED_EVENT: (total - first - used, 100),
+        }[way_out]
+        return value * percent // 100
 
     def _requested_items(self) -> list[Json]:
         """Return the JSON of each ordered ticket, without the fields that the way does not support."""

@@ -28,6 +28,7 @@ from tests.support.matrix.shop import (
     Shop,
     expect,
 )
+from tests.support.matrix.ways_out import play_ending
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.money_stories.player import SELLER
 from tests.support.money_stories.transport import Transport
@@ -130,6 +131,10 @@ async def _use_tickets(shop: Shop, orders: list[Json], mails: list[Mail], outcom
         await checks.check_invoice(shop, orders, was_requested=was_requested)
     order = (await shop.get(buyer_path, public=True))["registration"]
     expect("the status after paying", order["status"], "confirmed")
+    if shop.cell.ending:
+        async for moment in play_ending(shop, orders[0], outcome.refund_minor):
+            yield moment
+        return
     # Return a ticket only if another one remains, the event is still ahead, and no day was cancelled.
     if len(outcome.tickets) > 1 and interlude.until == BEFORE_EVENT and not interlude.cancels_day:
         await checks.check_return(shop, buyer_path, order, outcome)

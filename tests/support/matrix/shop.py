@@ -206,9 +206,10 @@ class Shop:
         return [order for order in orders if order["contact"]["email"] == self.contact["email"]]
 
     async def record_payment(self, order: Json) -> None:
-        await self.post(
-            f"/v1/registrations/{order['id']}/payments", {"amount_minor": order["payment"]["due_minor"]}
-        )
+        body = {"amount_minor": order["payment"]["due_minor"]}
+        if self.cell.ending:  # the box office refunds only what was paid there
+            body["source"] = "at_door"
+        await self.post(f"/v1/registrations/{order['id']}/payments", body)
 
     # The buyer
 

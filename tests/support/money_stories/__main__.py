@@ -15,7 +15,7 @@ from tests.support.money_stories.in_process import Fault, run_in_process
 from tests.support.money_stories.laws import Law
 from tests.support.money_stories.shrinking import shrink
 from tests.support.money_stories.steps import Step
-from tests.support.money_stories.story import ACTIONS, FIRST_VENUE_SEED, Story, play
+from tests.support.money_stories.story import ACTIONS, FIRST_GALA_SEED, Story, play
 
 SEEDS_SHOWN = 8
 ViolationKind = tuple[Law, str]
@@ -72,7 +72,7 @@ def main() -> int:
     parser.add_argument("--no-shrink", action="store_true", help="print the examples as they were played")
     options = parser.parse_args()
     # By default, skip the lower seeds, whose stories use fewer product features.
-    first = FIRST_VENUE_SEED if options.seed is None else options.seed
+    first = FIRST_GALA_SEED if options.seed is None else options.seed
     count = options.count or (200 if options.seed is None else 1)
     with ExitStack() as stack:
         run_all = (

@@ -8,7 +8,7 @@ current state. Buyers give an e-mail address, so that later steps can act as the
 from tests.support.money_stories.laws import Law, Violation
 from tests.support.money_stories.player import Player
 from tests.support.money_stories.steps import Chooser, skip_unless
-from tests.support.money_stories.ticket_steps import BASKETS, PURCHASES_MAX
+from tests.support.money_stories.ticket_steps import PURCHASES_MAX, baskets_of
 from tests.support.money_stories.world import CashPayment
 
 
@@ -19,7 +19,7 @@ def _new_scan_id(player: Player) -> dict[str, str]:
 async def sell_at_door(player: Player, choose: Chooser):
     """Sell or reserve tickets, and sometimes undo the sale immediately."""
     skip_unless(player.setup.kind in ("event", "series") and len(player.world.purchases) < PURCHASES_MAX)
-    name, basket = choose(player.world.unused_names()[:1]), choose(BASKETS)
+    name, basket = choose(player.world.unused_names()[:1]), choose(baskets_of(player))
     # None reserves the tickets without payment. One in four sales is undone.
     paid_by = choose(["at_door", "terminal", "terminal", None])
     is_mistake = choose.one_in(4)

@@ -64,6 +64,8 @@ class Law(StrEnum):
     SALES = "once all is settled, sales for VAT equal the money kept"
     PREVIEWS = "an action moves exactly the amount that its preview showed"
     RETURNS = "only a buyer's return reprices, and it raises neither total nor amount due"
+    USED = "a used ticket, its group and extras are refunded only by a decision"
+    DONATIONS = "a donation goes back only if its giver or the organizer chooses that"
     VISITS = "a pass's visits are conserved"
     PLACES = "each seat and each place in a slot is free, or has one ticket"
     CODES = "a code pays for no more tickets than it has uses"
@@ -332,7 +334,8 @@ def no_private_data_leaks(player: Player) -> Violations:
 def _secrets(player: Player, sighting: SeenContent) -> Iterator[tuple[str, Person]]:
     """Yield the kind and owner of each private item in a text.
 
-    The two parties of a ticket transfer may see each other's names, but not on their pages.
+    The two parties of a ticket transfer may see each other's names, but not on their pages. A group's
+    member and the order's contact know each other.
     """
     text = sighting.text
     lower_text = sighting.text.lower()
@@ -348,6 +351,8 @@ def _secrets(player: Player, sighting: SeenContent) -> Iterator[tuple[str, Perso
             person,
             sighting.person,
         } == player.transfer_parties and not sighting.where.startswith("GET")
+        shares_order = person.is_group_member or sighting.person.is_group_member
+        may_know_name |= shares_order and person.purchase is sighting.person.purchase
         if person.company["name"] in text:
             yield "invoice", person
         elif person.surname.lower() in lower_text and not may_know_name:

@@ -328,7 +328,7 @@ async def finish_refund_file(player: Player, choose: Chooser):
 # Cash, and what the organizer records by hand
 
 
-def _note_cash(player: Player, registration: Registration, amount_minor: int) -> None:
+def note_cash(player: Player, registration: Registration, amount_minor: int) -> None:
     purchase = registration.holder.purchase
     world = player.world
     world.cash.append(
@@ -349,7 +349,7 @@ async def pay_at_door(player: Player, choose: Chooser):
     }
     body["scan_id"] = f"scan-{len(player.narration):08d}"
     if (await player.attempt(None, f"/v1/events/{registration.event.id}/door-payments", body)).ok:
-        _note_cash(player, registration, amount_minor)
+        note_cash(player, registration, amount_minor)
 
 
 async def record_payment(player: Player, choose: Chooser):
@@ -370,7 +370,7 @@ async def record_payment(player: Player, choose: Chooser):
     )
     path = f"{actor.path}{'/dates' * bool(booking_due_minor)}/payments"
     if (await player.attempt(None, path, {"amount_minor": amount_minor} | details[how])).ok:
-        _note_cash(player, actor.registration, amount_minor)
+        note_cash(player, actor.registration, amount_minor)
 
 
 async def undo_mistake(player: Player, choose: Chooser):
@@ -440,7 +440,9 @@ async def refund_percent(player: Player, choose: Chooser):
     percent = choose([10, 33, 50])
     actor.purchase.parking_payer = None
     player.narrate(f"{actor} refunds {percent} % of the price.")
-    prices = [seat["price"]["amount_minor"] for seat in actor.registration.active_items]
+    prices = [
+        seat["price"]["amount_minor"] for seat in actor.registration.active_items if "donation" not in seat
+    ]
     asked_minor = sum(math.ceil(price * percent / 100) for price in prices)
     return await _refund_part(player, actor, "money-returns", {"percent": percent}, asked_minor)
 
@@ -599,5 +601,5 @@ async def _settle_by_hand(player: Player) -> None:
             if (
                 await player.attempt(None, f"{actor.path}/payments", {"amount_minor": registration.payable})
             ).ok:
-                _note_cash(player, registration, registration.payable)
+                note_cash(player, registration, registration.payable)
                 await player.refresh_snapshot()

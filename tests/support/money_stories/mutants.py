@@ -47,6 +47,18 @@ class MoneyMutant:
 
 MUTANTS = (
     MoneyMutant(
+        "no ticket counts as used",
+        Law.USED,
+        2003,
+        Patch("veltrix.domain.money.returns", "for ticket in used}", "for ticket in ()}"),
+    ),
+    MoneyMutant(
+        "a donation is refunded like a ticket",
+        Law.DONATIONS,
+        2003,
+        Patch("veltrix.domain.money.returns", "in order.donations() if rules", "in () if rules"),
+    ),
+    MoneyMutant(
         "a replaced order row stays in the totals",
         Law.ROWS,
         1,
@@ -57,13 +69,13 @@ MUTANTS = (
         ),
     ),
     MoneyMutant(
-        "the preview of a return ignores fees and discounts",
+        "the preview of a return ignores the refund terms",
         Law.PREVIEWS,
         48,
         Patch(
             "veltrix.domain.statement",
-            "fees(event, registration, after, numbers_with_fee,",
-            "fees(event, registration, after, set(),",
+            "ticket, now_ms, by)",
+            "ticket, 2 * now_ms, by)",
         ),
     ),
     MoneyMutant(

@@ -23,6 +23,8 @@ PRICES = {"std": 4000, "vip": 7000, "kid": 2000, "meal": 1500, "parking": 900}
 """The price of each ticket type and add-on. All amounts are in cents."""
 TAX_PERCENT = {"std": 19, "vip": 19, "kid": 7, "meal": 7, "parking": 19}
 TICKETS, ADDONS = ("std", "vip", "kid"), ("meal", "parking")
+FAMILY = {"key": "family", "price": {"amount_minor": 9500}, "tax_percent": 19, "admits": 3, "pools": ["room"]}
+GIFT = {"key": "gift", "price": {"amount_minor": 2500}, "admits": 0, "pools": []}
 REFUND_PERCENT = {"100 % refund": 100, "50 % refund": 50, "no refund terms": 0, "not returnable": 0}
 REFUND_HOURS = 24
 """The refund terms apply until this many hours before the event."""
@@ -79,6 +81,8 @@ class Setup:
     venue: tuple[str, ...] = ()
     """A subset of `VENUE_FEATURES`."""
     separate_invoices: bool = False
+    is_gala: bool = False
+    """Whether the story has group tickets, donations and check-ins."""
 
     def __str__(self) -> str:
         return (
@@ -87,6 +91,7 @@ class Setup:
             f"{f', admission: {self.admission}' * bool(self.admission)}"
             f"{''.join(f', {feature}' for feature in self.venue)}"
             f"{', separate invoices' * self.separate_invoices}"
+            f"{', gala' * self.is_gala}"
         )
 
 
@@ -279,7 +284,7 @@ class Player:
             for link in person.links:  # grows if a response has another link
                 response = await self.request(person, "GET", f"/v1/registrations/{link}?consistency=strong")
                 self.registrations_by_link.pop(link, None)
-                if response.ok:
+                if response.ok and not person.is_group_member:  # a member has no order to act on
                     data = response.json["registration"]
                     self.registrations_by_link[link] = Registration(data, events[data["event"]], person)
                 if len(person.purchase.people) > 1:
@@ -402,6 +407,10 @@ class Player:
             event |= self.capacity_settings(min(HALL_SEATS, event["pools"][0]["capacity"]))
             for category in event["categories"]:
                 category["pools"] = ["extras" if "addon_to" in category else "room"]
+        if self.setup.is_gala:
+            event["categories"] += [FAMILY, GIFT]
+            for entry in event.get("programme", ())[:1]:
+                entry["slots"]["categories"] += ("family",)
         return event
 
     def capacity_settings(self, seats: int) -> Json:

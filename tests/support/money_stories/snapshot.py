@@ -55,7 +55,7 @@ class Registration:
 
     @property
     def tickets(self) -> list[Json]:
-        return [item for item in self.active_items if "addon_to" not in item]
+        return [item for item in self.active_items if "addon_to" not in item and "donation" not in item]
 
     def amount(self, name: str) -> int:
         """Return the named amount (total, paid, due, undecided or promised) in minor units."""

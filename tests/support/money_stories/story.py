@@ -18,6 +18,7 @@ from random import Random
 from tests.support.money_stories import (
     admission_steps,
     box_office_steps,
+    gala_steps,
     laws,
     money_steps,
     previews,
@@ -159,6 +160,16 @@ FIRST_VENUE_SEED = 1000
 
 The stories of lower seeds stay unchanged, because `mutants.py` depends on them.
 """
+GALA_WEIGHTS: dict[Action, float] = {
+    gala_steps.pay_in_full: 15,
+    money_steps.refund_percent: 8,
+    gala_steps.check_in: 10,
+    gala_steps.cancel_order: 10,
+    gala_steps.refund_unused: 5,
+}
+GALA_OPENING = (ticket_steps.order, money_steps.pay_online, gala_steps.pay_in_full, gala_steps.check_in)
+FIRST_GALA_SEED = 2000
+"""From this seed on, all stories that sell no pass have group tickets, donations and check-ins."""
 THEMES = {
     "holders": ("transfer", "rebook", "buy_parking", "cancel_parking", "ask_for_invoice"),
     "refunds": ("pay_online", "cancel", "fail_refund", "handle_failed_refund", "rebook", "decide"),
@@ -182,6 +193,7 @@ ACTIONS = {
         *INVOICE_WEIGHTS,
         *BOX_OFFICE_WEIGHTS,
         *VENUE_WEIGHTS,
+        *GALA_WEIGHTS,
         ticket_steps.move_in,
         LAST_STEP,
     )
@@ -220,6 +232,7 @@ def setup_of(seed: int) -> Setup:
     random = Random(f"venue {seed}")
     if seed < FIRST_VENUE_SEED:
         return setup
+    setup = replace(setup, is_gala=seed >= FIRST_GALA_SEED and setup.kind != "pass")
     possible = (name for name in VENUE_FEATURES if (name, setup.admission) != ("slots", "draw"))
     return replace(setup, venue=tuple(name for name in possible if random.random() < 0.5))
 
@@ -294,6 +307,11 @@ def _random_steps(random: Random, story: Story) -> Iterator[tuple[Action, Choose
         BOX_OFFICE_WEIGHTS if story.seed in BOX_OFFICE_SEEDS or "box office" in story.setup.venue else {}
     )
     weights |= VENUE_WEIGHTS if story.setup.venue else {}
+    if story.setup.is_gala:
+        weights |= GALA_WEIGHTS
+        for action in GALA_OPENING:
+            if action is ticket_steps.order or random.random() < 0.6:
+                yield action, Chooser(random)
     if story.seed % IMPORT_EVERY == 0:
         yield ticket_steps.move_in, Chooser(random)
     yield venue_steps.order_with_limited_code, Chooser(random)
@@ -323,6 +341,7 @@ async def _play_step(player: Player, story: Story, action: Action, choose: Choos
     story.violations = [*violations, *await _check(player)]
     if action in (ticket_steps.add_meal, money_steps.buy_parking) and story.setup.separate_invoices:
         story.violations += laws.settled_invoices_stay_valid(before, player.snapshot)
+    story.violations += gala_steps.spared_money_stays(action.__name__, before, player.snapshot)
 
 
 async def _books_violations(transport: Transport) -> list[Violation]:

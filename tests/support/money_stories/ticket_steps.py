@@ -25,6 +25,18 @@ from tests.support.money_stories.world import STRANGER_IBAN, Person, euros
 PURCHASES_MAX = 3
 BASKETS = ("std", "std", "std, std", "std, std", "std+meal", "vip", "kid, std+meal", "vip, std, kid")
 """The orders to choose from. Commas separate tickets, and `+` attaches an add-on."""
+GALA_BASKETS = (
+    "family",
+    "family+meal, gift",
+    "gift, family, std",
+    "std, gift",
+    "gift, kid, std+meal",
+    "gift",
+)
+
+
+def baskets_of(player: Player) -> tuple[str, ...]:
+    return GALA_BASKETS if player.setup.is_gala else BASKETS
 
 
 async def order(player: Player, choose: Chooser):
@@ -40,7 +52,7 @@ async def order(player: Player, choose: Chooser):
     else:
         count = choose([1, 1, 1, 2, 2]) if kind == "series" else len(player.events)
         events = player.events[:count]
-        basket = choose(BASKETS)
+        basket = choose(baskets_of(player))
     methods = ["online"]
     if kind != "pass":
         methods.append("at_door")
@@ -55,7 +67,7 @@ async def order(player: Player, choose: Chooser):
 
     buyer = player.world.add_person(name)
     buyer.purchase.invoice_requested = with_invoice
-    seats = [seat | entry_time for seat in _parse_basket(basket)]
+    seats = [seat if seat["category"] == "gift" else seat | entry_time for seat in _parse_basket(basket)]
     dates: list[Json] = [{"event": event.id, "seats": seats} for event in events]
     if with_code:
         dates[0]["access_code"] = DISCOUNT_CODE
@@ -223,6 +235,7 @@ async def transfer(player: Player, choose: Chooser):
     was_paid = bool(seats) and all(ticket_key(registration, seat) in player.paid_tickets for seat in seats)
 
     new_holder = player.world.add_person(name, purchase)
+    new_holder.is_group_member = ticket is not None and ticket["category"] == "family"
     player.transfer_parties = {registration.holder, new_holder}
     what = f"a {ticket['category']} ticket ({transfer_kind})" if ticket else transfer_kind
     player.narrate(f"{actor} passes {what} on to {new_holder}.")

@@ -69,6 +69,8 @@ class Person:
     purchase: Purchase
     addresses: list[str]
     links: list[str] = field(default_factory=list)
+    is_group_member: bool = False
+    """Whether the person got one place of a group ticket, which stays in its order under their name."""
 
     def __str__(self) -> str:
         return self.first_name

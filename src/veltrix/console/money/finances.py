@@ -21,9 +21,12 @@ from veltrix.console.money.unmatched_payments import (
     resolve_unmatched_payment,
 )
 from veltrix.console.money.views import FINANCES_PAGE, event_name, fault_texts
-from veltrix.journal.finances import MONTH, JournalPaymentPage, JournalTotalList
+from veltrix.journal.finances import MONTH, JournalPaymentPage, JournalTotalList, OpenAmounts
 from veltrix.ports.access import Scope
-from veltrix.web.problems import Problem
+from veltrix.registrations.summaries import EventSummary
+from veltrix.tasks.kinds import TaskKind
+from veltrix.tasks.operations import OpenTasks
+from veltrix.web.problems import OtherEvent, Problem
 from veltrix.web.requests import HttpResponse, media_type
 
 _NEWEST_ROWS: Final = 6
@@ -31,7 +34,6 @@ _PAGE_ROWS: Final = 50
 _REFUNDS_SHOWN: Final = 3
 _DAYS_BACK: Final = 3_650
 """How far into the past the link to the previous month is offered."""
-_TOTALS: Final = "/v1/journal/totals"
 
 
 class FinancePages:
@@ -56,7 +58,7 @@ class FinancePages:
 
     @console_page("GET", "/finances/open", "openAmounts", Scope.READ)
     async def open_amounts(self, visitor: Visitor) -> HttpResponse:
-        totals = await visitor.api.read(JournalTotalList, _TOTALS)
+        totals = await _totals(visitor)
         return visitor.page("open_amounts.html", totals=totals.items, event_name=partial(event_name, visitor))
 
 
@@ -72,6 +74,23 @@ def present_month(visitor: Visitor) -> date:
     return datetime.fromtimestamp(visitor.fmt.now_ms / 1000, UTC).date().replace(day=1)
 
 
+async def _totals(visitor: Visitor, **query: str) -> JournalTotalList:
+    """Read the journal's totals, and add the tickets of cancelled events, which it counts as still sold."""
+    totals = await visitor.api.read(JournalTotalList, "/v1/journal/totals", **query)
+    by_currency = {total.currency: total for total in totals.items}
+    for task in (await visitor.api.read(OpenTasks, "/v1/tasks")).tasks:
+        if task.kind != TaskKind.MONEY_KEPT or not task.event:
+            continue
+        sums = (await visitor.api.read(EventSummary, f"/v1/events/{task.event}/summary")).payments
+        if sums and (total := by_currency.get(sums.currency)):
+            total.refund_minor += sums.ticket_money_minor - sums.refund_minor
+            total.events = [
+                OpenAmounts(OtherEvent(task.event, task.subject), 0, sums.ticket_money_minor),
+                *(amounts for amounts in total.events if amounts.event.id != task.event),
+            ]
+    return totals
+
+
 async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | None = None) -> HttpResponse:
     if dialog := await question_dialog(visitor, rejected_fields, problem):
         return dialog
@@ -80,7 +99,7 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
     shows_all = "all" in visitor.query
     month = f"{first_day:%Y-%m}"
     limit = _PAGE_ROWS if shows_all else _NEWEST_ROWS
-    totals = await visitor.api.read(JournalTotalList, _TOTALS, month=month)
+    totals = await _totals(visitor, month=month)
     transfers = await read_unmatched_payments(visitor)
     refunds = [(total.currency, owed) for total in totals.items for owed in total.events if owed.refund_minor]
     return visitor.page(

@@ -166,8 +166,8 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
     refund_minor = sums.refund_minor
     undecided_note = ""
     if event.status == "cancelled":
-        # Buyers owe nothing any more, and get everything back except earlier cancellation fees.
-        refund_minor = sums.paid_minor - sums.fee_minor
+        # Buyers owe nothing any more, and get everything back except earlier fees and donations.
+        refund_minor = sums.ticket_money_minor
     else:
         figures.append(Figure(words["still_owed"], money(sums.due_minor), link=orders_link("due")))
         if undecided_minor := min(sums.undecided_minor, refund_minor):

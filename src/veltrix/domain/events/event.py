@@ -40,7 +40,7 @@ from veltrix.domain.events.terms import BankTransfer as BankTransfer
 from veltrix.domain.events.terms import FullRefund as FullRefund
 from veltrix.domain.events.terms import OnlinePayment as OnlinePayment
 from veltrix.domain.events.terms import PaymentTerms as PaymentTerms
-from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.events.terms import QuantityDiscount, RefundCutoff
 from veltrix.domain.events.terms import RefundStep as RefundStep
 from veltrix.domain.events.terms import UnpaidLimit as UnpaidLimit
 from veltrix.domain.events.text import Text as Text
@@ -352,6 +352,8 @@ class EventSpec:
     """When the event was postponed without a new date. Its times remain as the base of the next move."""
     separate_invoices: bool = setting(False, since=14)
     """Whether an addition to a paid invoice gets an invoice of its own."""
+    refund_cutoffs: tuple[RefundCutoff, ...] = field(default=(), metadata=ADDED_LATER)
+    """Set only by the rules."""
 
     @property
     def has_unique_contacts(self) -> bool:

@@ -93,6 +93,17 @@ class RefundStep:
 
 
 @dataclass(frozen=True, slots=True)
+class RefundCutoff:
+    """A postponement at log time `at_ms`, when the start was `left_ms` away (negative once it had passed).
+
+    For the orders placed until then, refund steps that end at least so long before the start stay lapsed.
+    """
+
+    at_ms: int
+    left_ms: int
+
+
+@dataclass(frozen=True, slots=True)
 class FullRefund:
     """The offer of a full refund until `until_ms` after an event was moved.
 

@@ -71,8 +71,10 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     return fees
 
 
-def with_fee(registration: Registration, fee_minor: int, *, charge_now: bool) -> tuple[Ticket, ...]:
-    """Return the tickets of a cancelled occurrence with this share of the fee applied.
+def with_fee(
+    registration: Registration, fee_minor: int, spared: Sequence[Ticket], *, charge_now: bool
+) -> tuple[Ticket, ...]:
+    """Return the tickets of a cancelled occurrence with this share of the fee applied to all but `spared`.
 
     With `charge_now`, the fee is charged as far as it is paid; otherwise the organizer may retain it later.
     The rest of the price is promised as a refund.
@@ -81,7 +83,7 @@ def with_fee(registration: Registration, fee_minor: int, *, charge_now: bool) ->
     priced = _priced_tickets(registration)
     tickets = []
     for ticket in registration.seats:
-        if ticket not in priced:
+        if ticket not in priced or ticket in spared:
             tickets.append(ticket)
             continue
         ticket_fee_minor = min(fee_minor, ticket.price_minor)

@@ -6,7 +6,8 @@ refunds it (`waive_undecided`) or keeps it (`retain_undecided`). A fee never exc
 
 The functions get a registration `before` and `after` a change, such as cancelling the tickets with these
 `numbers`, and modify the tickets (`seats`) of `after`. The caller then runs `allocation.settle`, which sorts
-the money paid into pots to match: €10 into `Pot.FEE`, and €30 into `Pot.OWED`.
+the money paid into pots to match: €10 into `Pot.FEE`, and €30 into `Pot.OWED`. Partial refunds skip the
+items whose numbers are in `spared`.
 """
 
 from __future__ import annotations
@@ -29,21 +30,42 @@ from veltrix.domain.money.refunds import (
     may_return,
     refund_minor,
     ticket_refund_minor,
-    used_tickets,
 )
 from veltrix.domain.money.repricing import reprice_after_return
-from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
+from veltrix.domain.money.returns import (
+    ReturnedBy,
+    ReturnVerdict,
+    donations_of_others,
+    is_confirmed_ticket,
+    used_items,
+)
+from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import tickets_on_refunded_days
 from veltrix.domain.slots.schedule import closed_slots, stranded_tickets, tickets_in_slots
 
 
-def is_confirmed_ticket(registration: Registration, ticket: Ticket) -> bool:
-    """Whether the ticket is confirmed. Giving up a hold or a waitlist position is free."""
-    is_confirmed = registration.status is RegistrationStatus.CONFIRMED
-    return is_confirmed and ticket.has_place and ticket.held_until_ms is None
+def apply_return(event: Event, before: Registration, after: Registration, verdict: ReturnVerdict) -> set[int]:
+    """Cancel the verdict's items, and set their fees or promised refunds. The last item ends the order.
+
+    Returns the numbers of the items to which the refund terms were applied.
+    """
+    numbers = verdict.numbers
+    if all(item.number in numbers for item in before.tickets_and_donations()):
+        after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
+    else:
+        after.seats = tuple(
+            replace(item, active=False) if item.number in numbers else item for item in after.seats
+        )
+    numbers = _waive_fees_for_cancelled_times(event, before, after, numbers).difference(verdict.unpromised)
+    if verdict.by is not ReturnedBy.ORGANIZER:
+        _charge_cancellation_fees(event, before, after, numbers, verdict.percent)
+    elif verdict.percent and before.payment:
+        _promise_refunds(after, numbers, verdict.percent)
+    return numbers
 
 
-def waive_fees_for_cancelled_times(
+def _waive_fees_for_cancelled_times(
     event: Event, before: Registration, after: Registration, numbers: Set[int]
 ) -> set[int]:
     """Refund in full the cancelled tickets whose slots or days do not take place, whatever the terms say.
@@ -63,13 +85,12 @@ def waive_fees_for_cancelled_times(
     return set(numbers - affected_numbers)
 
 
-def charge_cancellation_fees(
-    event: Event, before: Registration, after: Registration, numbers: Set[int], now_ms: int
+def _charge_cancellation_fees(
+    event: Event, before: Registration, after: Registration, numbers: Set[int], percent: int | None
 ) -> None:
     """Charge the fees of the refund terms for tickets that their holder cancels. Without terms, the organizer
     decides later. The other tickets may lose a quantity discount."""
     before = reprice_after_return(event, before, after, numbers)
-    percent = cancellation_refund_percent(event.spec, before, now_ms)
     if percent is None or after.payment is UNSET:
         return
     cancelled = [ticket for ticket in before.seats if ticket.number in numbers and ticket.price_minor]
@@ -85,27 +106,11 @@ def charge_cancellation_fees(
     set_fees(after, fees)
 
 
-def promise_refunds(
-    event: Event, before: Registration, after: Registration, numbers: Set[int], now_ms: int
-) -> None:
-    """Promise the refund that the holder would get by cancelling, for tickets that the organizer cancels.
-
-    The organizer decides about the rest of the price, and about used tickets.
-    """
-    percent = cancellation_refund_percent(event.spec, before, now_ms)
-    if not percent or before.payment is UNSET:
-        return
-    checked_in_numbers = {
-        old_ticket.number for old_ticket in before.seats if old_ticket.checked_in_ms is not None
-    }
+def _promise_refunds(after: Registration, numbers: Set[int], percent: int) -> None:
+    """Promise the refund of the terms for tickets that the organizer cancels, who decides about the rest."""
     tickets = list(after.seats)
     for index, ticket in enumerate(tickets):
-        parent_ticket_number = ticket.number if ticket.addon is UNSET else ticket.addon.ticket
-        if (
-            ticket.number in numbers
-            and parent_ticket_number not in checked_in_numbers
-            and is_undecided(after, ticket)
-        ):
+        if ticket.number in numbers and is_undecided(after, ticket):
             promised_minor = ticket_refund_minor(ticket, percent)
             is_full_refund = promised_minor == ticket.price_minor
             tickets[index] = (
@@ -117,7 +122,7 @@ def promise_refunds(
 
 
 def charge_downgrade_fee(
-    event: Event, before: Registration, after: Registration, number: int, now_ms: int
+    event: Event, before: Registration, after: Registration, number: int, now_ms: int, rules: int
 ) -> None:
     """Apply the refund terms to the price difference when a holder changes to a cheaper ticket type.
 
@@ -134,6 +139,12 @@ def charge_downgrade_fee(
         if may_return(event.spec, before, now_ms)
         else 0
     )
+    if (
+        percent
+        and rules >= Fix.UNIFORM_RETURNS.since
+        and number in used_items(before) | donations_of_others(before)
+    ):
+        percent = None
     retained_minor = difference_minor - refund_minor(difference_minor, percent or 0, old_ticket.currency)
     retained_minor = min(retained_minor, _released_minor(event, after))
     if not retained_minor:
@@ -191,25 +202,25 @@ def retain_undecided(after: Registration) -> None:
     after.seats = tuple(tickets)
 
 
-def reduce_prices(after: Registration, percent: int) -> None:
+def reduce_prices(after: Registration, percent: int, spared: Set[int]) -> None:
     """Take a percentage off the price of the confirmed tickets. They stay valid."""
     after.seats = tuple(
         replace(
             ticket,
             price_minor=ticket.price_minor - refund_minor(ticket.price_minor, percent, ticket.currency),
         )
-        if is_confirmed_ticket(after, ticket)
+        if is_confirmed_ticket(after, ticket) and ticket.number not in spared
         else ticket
         for ticket in after.seats
     )
 
 
-def refund_part(after: Registration, percent: int) -> None:
+def refund_part(after: Registration, percent: int, spared: Set[int]) -> None:
     """Mark a percentage of each ticket's price as owed at a cancelled event, up to the money still held."""
     books = bookkeeper_of(after)
     fees = {}
     for ticket in after.seats:
-        if after.status not in SEATED or not ticket.has_place:
+        if after.status not in SEATED or not ticket.has_place or ticket.number in spared:
             continue
         amount_minor = refund_minor(ticket.price_minor, percent, ticket.currency)
         if ticket.kept_minor:
@@ -225,7 +236,7 @@ def refund_part(after: Registration, percent: int) -> None:
     after.account = books.account()
 
 
-def refund_days_from(event: Event, after: Registration, key: str) -> None:
+def refund_days_from(event: Event, after: Registration, key: str, spared: Set[int]) -> None:
     """Refund a cancelled event from the day `key` on, or more if the refund terms promise more.
 
     The price of the earlier days is retained. An add-on counts as unused only if its ticket covered no
@@ -242,7 +253,7 @@ def refund_days_from(event: Event, after: Registration, key: str) -> None:
     }
     percent = cancellation_refund_percent(spec, after, event.changed_ms) or 0
     for ticket in after.seats:
-        if ticket.price_minor and is_charged(after, ticket):
+        if ticket.price_minor and is_charged(after, ticket) and ticket.number not in spared:
             is_used = (
                 is_confirmed_ticket(after, ticket)
                 and (ticket.addon.ticket if ticket.addon else ticket.number) in used_numbers
@@ -258,15 +269,13 @@ def refund_days_from(event: Event, after: Registration, key: str) -> None:
     set_fees(after, fees)
 
 
-def refund_unused(after: Registration) -> None:
+def refund_unused(after: Registration, spared: Set[int]) -> None:
     """For a cancelled event, retain only the price of the used tickets and of their add-ons."""
-    used = used_tickets(after)
+    used = used_items(after)
     fees = {
-        ticket.number: ticket.price_minor
-        if (ticket.addon.ticket if ticket.addon else ticket.number) in used
-        else 0
+        ticket.number: ticket.price_minor if ticket.number in used else 0
         for ticket in after.seats
-        if ticket.price_minor and is_charged(after, ticket)
+        if ticket.price_minor and is_charged(after, ticket) and ticket.number not in spared
     }
     set_fees(after, fees)
 

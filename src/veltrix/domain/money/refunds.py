@@ -9,12 +9,14 @@ case by case. To "return" a ticket means that its holder cancels it.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import EventSpec, FullRefund
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.terms import RefundCutoff
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.orders.registration import (
     PromisedRefund,
@@ -64,9 +66,21 @@ def current_refund_terms(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRef
 
 
 def _current_terms_for(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
-    return current_refund_terms(
-        spec, 0 if registration.payment is UNSET else registration.payment.lead_ms or 0
-    )
+    """Return the current terms, without the steps that had lapsed for this order before a postponement."""
+    steps = current_refund_terms(spec, (registration.payment and registration.payment.lead_ms) or 0)
+    for cutoff in spec.refund_cutoffs:
+        if bought_ms(registration) <= cutoff.at_ms:
+            steps = tuple(step for step in steps if spec.starts_ms() - step.until_ms < cutoff.left_ms)
+    return steps
+
+
+def with_refund_cutoff(before: EventSpec, after: EventSpec, now_ms: int) -> EventSpec:
+    """Return the changed settings with a further cutoff, if the change could restore a lapsed refund."""
+    left_ms, new_left_ms = (spec.starts_ms() - spec.schedule_time_ms(now_ms) for spec in (before, after))
+    if new_left_ms <= left_ms or not current_refund_terms(before):
+        return after
+    cutoffs = (*before.refund_cutoffs, RefundCutoff(now_ms, left_ms))
+    return replace(after, refund_cutoffs=cutoffs[-limits.REFUND_CUTOFFS_MAX :])
 
 
 def course_returns_ms(first: EventSpec) -> int:
@@ -128,7 +142,7 @@ def cancellation_refund_percent(spec: EventSpec, registration: Registration, now
     """
     if has_full_refund_offer(spec, registration, now_ms):
         return _FULL_PERCENT
-    now_ms = spec.schedule_time_ms(now_ms)
+    now_ms = min(now_ms, spec.postponed_ms or now_ms)
     current_percent = refund_percent_at(_current_terms_for(spec, registration), now_ms)
     if registration.payment is UNSET or registration.payment.promised is UNSET:
         return _FULL_PERCENT if current_percent == _FULL_PERCENT else None
@@ -139,18 +153,6 @@ def has_full_refund_offer(spec: EventSpec, registration: Registration, now_ms: i
     """Whether the event was changed after the purchase, and the offer of a full refund still stands."""
     offer = spec.full_refund
     return offer is not None and now_ms < offer.until_ms and bought_ms(registration) <= offer.before_ms
-
-
-def used_tickets(registration: Registration) -> set[int]:
-    """Return the numbers of the checked-in tickets. A group ticket is used once any member has checked in."""
-    checked_in = (ticket for ticket in registration.tickets() if ticket.checked_in_ms is not None)
-    return {member.number for ticket in checked_in for member in registration.group_of(ticket)}
-
-
-def full_refund_for(spec: EventSpec, registration: Registration, now_ms: int) -> FullRefund | None:
-    """Return the full refund offered after the event moved, if it applies and a ticket is still unused."""
-    has_unused = len(used_tickets(registration)) < len(registration.tickets_and_donations())
-    return spec.full_refund if has_unused and has_full_refund_offer(spec, registration, now_ms) else None
 
 
 def bought_ms(registration: Registration) -> int:

@@ -90,7 +90,9 @@ def move(context: Context, body: Move) -> StepResult:
         if context.by_registrant:
             # A downgrade counts as a partial return, which may cost a quantity discount and a fee.
             fee_basis = reprice_after_change(context.event, registration, after, old_ticket, new_ticket)
-            charge_downgrade_fee(context.event, fee_basis, after, body.seat, context.now_ms)
+            charge_downgrade_fee(
+                context.event, fee_basis, after, body.seat, context.now_ms, context.state.rules_version
+            )
             if new_ticket.price_minor > old_ticket.price_minor and context.has(Fix.UNIFORM_SALE_CHECKS):
                 reprice_after_upgrade(context.event, registration, after, body.seat)
         if context.has(Fix.UNIFORM_SALE_CHECKS):

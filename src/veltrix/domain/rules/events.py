@@ -38,6 +38,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.mail.announcements import announced_changes, previous_times
+from veltrix.domain.money.refunds import with_refund_cutoff
 from veltrix.domain.money.vat import history_after
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rescheduling import has_just_ended, total_shift_minutes, with_slots_shifted
@@ -87,7 +88,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
     comma-separated list of what changed, such as "title,venue".
     """
     event = context.event
-    spec = body.spec
+    spec = replace(body.spec, refund_cutoffs=event.spec.refund_cutoffs)
     if event.version != body.if_version and not (
         body.rescheduling and _has_only_automatic_change(event, body.if_version)
     ):
@@ -242,6 +243,8 @@ def _with_announced_spec(
             spec = with_earlier_start(event.spec, spec)
         spec = extended_to_last_slot(spec)
         announcements = event.changes if spec == event.spec and note is UNSET else announcements
+    if context.has(Fix.REFUNDS_STAY_LAPSED) and has_registrations(context):
+        spec = with_refund_cutoff(event.spec, spec, context.now_ms)
     return next_event_version(context, spec=spec, changes=announcements, moves=history)
 
 

@@ -70,6 +70,7 @@ from veltrix.domain.money.fees import (
 from veltrix.domain.money.orders import refund_id
 from veltrix.domain.money.paid_elsewhere import mark_refunded_elsewhere
 from veltrix.domain.money.refunds import cancellation_refund_percent, refund_minor
+from veltrix.domain.money.returns import spared_donations, used_items
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused, tag_with_device
@@ -85,7 +86,7 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
 
     By default, waive the undecided fees of cancelled or expired tickets, or of all tickets if the event is
     cancelled. With `keep`, retain what was not promised instead. With `percent`, reduce the price of tickets
-    that stay valid, or owe that percentage if the event is cancelled.
+    that stay valid, or owe that percentage if the event is cancelled. Only the default refunds donations.
     """
     detail = "only the organizer decides what goes back"
     registration = find_for_bookkeeping(context, body.registration, detail)
@@ -108,7 +109,7 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
         body = replace(body, percent=UNSET)
     tickets_before = after.seats
     paid_before = _paid_prices(after)
-    apply_decision(event, after, body)
+    apply_decision(event, after, body, context.state.rules_version)
     if is_event_cancelled and body.percent and (refunded_by_ticket := paid_before - _paid_prices(after)):
         _retain_rest_of_prices(context, after, refunded_by_ticket)
         settle(event, after)
@@ -119,22 +120,23 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
     )
 
 
-def apply_decision(event: Event, after: Registration, decision: ReturnMoney) -> None:
+def apply_decision(event: Event, after: Registration, decision: ReturnMoney, rules: int) -> None:
     """Change the tickets and the account of `after` as `decide_refund` describes."""
+    donations = spared_donations(after, rules)
     if decision.elsewhere:
         mark_refunded_elsewhere(event, after)
     elif decision.from_day:
-        refund_days_from(event, after, decision.from_day)
+        refund_days_from(event, after, decision.from_day, donations)
     elif decision.unused:
-        refund_unused(after)
+        refund_unused(after, donations)
     elif decision.keep:
         retain_undecided(after)
     elif decision.percent is UNSET:
         waive_undecided(event, after)
     elif event.status is EventStatus.CANCELLED:
-        refund_part(after, decision.percent)
+        refund_part(after, decision.percent, donations)
     else:
-        reduce_prices(after, decision.percent)
+        reduce_prices(after, decision.percent, donations)
     settle(event, after)
 
 
@@ -357,9 +359,7 @@ def record_refund(context: Context, body: RecordRefund) -> StepResult:
     ]
     positions = books.refundable(referenced_payments)
     if body.only_seats is not UNSET:
-        positions = [position for position in positions if position.seat in body.only_seats]
-        if context.has(Fix.DOOR_KEEPS_FEES):  # else a second device would pay out the fee as the same refund
-            positions = [position for position in positions if position.pot is not Pot.FEE]
+        positions = refundable_at_door(after, positions, body.only_seats, context.state.rules_version)
     if body.payments or body.source is MoneySource.PROVIDER:
         positions = [
             position for position in positions if position.payment in (body.payments or referenced_payments)
@@ -387,6 +387,20 @@ def record_refund(context: Context, body: RecordRefund) -> StepResult:
         context, after, books, FactKind.REGISTRATION_PAYMENT_RECORDED, _sent_reason(body)
     )
     return tag_with_device(body.device, decided)
+
+
+def refundable_at_door(
+    order: Registration, positions: Sequence[Position], numbers: Collection[int], rules: int
+) -> list[Position]:
+    """Select what the box office pays for these tickets: no fee, and for used ones only what is owed."""
+    used = used_items(order) if rules >= Fix.UNIFORM_RETURNS.since else ()
+    return [
+        position
+        for position in positions
+        if position.seat in numbers
+        and (position.pot is not Pot.FEE or rules < Fix.DOOR_KEEPS_FEES.since)
+        and (position.pot is Pot.OWED or position.seat not in used)
+    ]
 
 
 def record_dispute(context: Context, body: RecordDispute) -> StepResult:
@@ -467,10 +481,14 @@ def _withdraw(
 ) -> tuple[Funds, ...] | StepResult:
     """Take a refund's money from `positions`, in order, and return the parts taken or a refusal.
 
-    A refunded fee is waived. A refunded price is due again, unless the organizer accepts less or made the
-    refund in the provider's dashboard (`external`).
+    Donations come last. A refunded fee is waived. A refunded price is due again, unless the organizer accepts
+    less or made the refund in the provider's dashboard (`external`).
     """
     amount_minor = body.amount_minor
+    donations = spared_donations(after, context.state.rules_version)
+    positions = sorted(
+        positions, key=lambda position: position.pot is Pot.PRICE and position.seat in donations
+    )
     if body.seat is not UNSET:
         # Use the money that pays for other tickets last.
         positions = sorted(
@@ -556,7 +574,8 @@ def _retain_rest_of_prices(context: Context, after: Registration, refunded: Coll
     """
     promised_percent = cancellation_refund_percent(context.event.spec, after, context.now_ms) or 0
     is_exact, paid_by_ticket = context.has(Fix.EXACT_PARTIAL_REFUND), _paid_prices(after)
-    numbers = {*refunded, *_paid_by_same_payers(after, refunded)} if is_exact else refunded
+    donations = spared_donations(after, context.state.rules_version)
+    numbers = {*refunded, *_paid_by_same_payers(after, refunded) - donations} if is_exact else refunded
     max_fees = {
         ticket.number: ticket.price_minor
         - refund_minor(ticket.price_minor, promised_percent, ticket.currency)

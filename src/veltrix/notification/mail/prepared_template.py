@@ -19,8 +19,9 @@ from veltrix.domain.languages import best_tag
 from veltrix.domain.mail.announcements import ScheduleMove, changes_since
 from veltrix.domain.mail.kinds import NoticeKind, subscription_category
 from veltrix.domain.mail.spec import CANCEL, REQUEST, Layout
-from veltrix.domain.money.refunds import full_refund_for
+from veltrix.domain.money.returns import full_refund_for
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.rescheduling import rescheduled_order
 from veltrix.domain.slots.schedule import ScheduleEntry
 from veltrix.formatting.event_changes import change_text, slot_move_lines
 from veltrix.formatting.formats import (
@@ -179,6 +180,8 @@ class Variant(NamedTuple):
     """The changes to the times of the recipient's own days or slots."""
     changed_version: int = 0
     """The version of the event whose change the mail announces, or 0 if it announces none."""
+    used_tickets: str = ""
+    """What a new time means for checked-in tickets: "valid_again", "stay_used", or empty for no news."""
 
     def changes(self, event: Event) -> list[Change]:
         return changes_since(event, self.changed_version) if self.changed_version else []
@@ -409,6 +412,7 @@ class PreparedTemplate:
             "change_instead": clean(text.instead),
             "change_note": clean(text.note),
             "has_only_new_place": text.has_new_place and len(changes) == 1,
+            "used_tickets": variant.used_tickets,
             "is_postponed": bool(self._event.spec.postponed_ms),
         }
 
@@ -463,6 +467,7 @@ class PreparedTemplate:
         spec = self._event.spec
         if not self._is_custom and not self._kind.spec.offers_refund:
             return ""
+        registration = rescheduled_order(self._event, registration)
         offer = full_refund_for(spec, registration, now_ms)
         if self._event.status is EventStatus.CANCELLED or (offer is None and spec.has_ended(now_ms)):
             return ""

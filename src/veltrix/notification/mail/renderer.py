@@ -44,6 +44,7 @@ from veltrix.domain.mail.announcements import schedule_moves
 from veltrix.domain.mail.kinds import NoticeKind, spec_of, subscription_category
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
+from veltrix.domain.money.returns import used_items
 from veltrix.domain.money.unpaid import asks_for_mail_code, needs_mail_code, was_asked_to_confirm
 from veltrix.domain.money.vat import charged_rates
 from veltrix.domain.notices import (
@@ -442,9 +443,26 @@ def _variant(
     ):
         variant = variant._replace(details=_details(kind, data))
     if kind is NoticeKind.EVENT_CHANGED:
-        version = (data.fact.event_after or data.event).version
-        variant = variant._replace(moved_from=_moved_from(data.fact), changed_version=version)
+        variant = _with_change(variant, data)
     return _with_day(variant, data) if data.event.spec.days else variant
+
+
+def _with_change(variant: Variant, data: NoticeData) -> Variant:
+    version = (data.fact.event_after or data.event).version
+    return variant._replace(
+        moved_from=_moved_from(data.fact), changed_version=version, used_tickets=_used_tickets_news(data)
+    )
+
+
+def _used_tickets_news(data: NoticeData) -> str:
+    """Return `Variant.used_tickets`. All hear of a revalidation, which may have cleared the check-ins."""
+    event = data.event
+    if data.registration.status is not RegistrationStatus.CONFIRMED or event.spec.postponed_ms:
+        return ""
+    if event.moves.revalidated_ms > (data.fact.event_after or event).changed_ms:
+        return "valid_again"
+    has_new_start = "starts_local" in (data.fact.reason or "").split(",")
+    return "stay_used" if has_new_start and used_items(data.registration) else ""
 
 
 def _with_documents(variant: Variant, data: NoticeData, files: Sequence[Attachment]) -> Variant:

@@ -439,12 +439,14 @@ class BulkActions:
         progress = context.progress
         unsent_refunds = await self._refund_problems.find_unsendable(context.organizer)
         day = cached_event.event.spec.current_day(self._ports.clock.now_ms())
+        head = await self._ports.queries.head(cached_event.partition)
+        rules = head.rules_version if head else limits.NEWEST_RULES
         async for page in read_registrations(self._ports.queries, context.event, ids):
             for registration in page:
                 if retried_refunds := await self._refunds_to_retry(params, cached_event.event, registration):
                     progress.refund_minor = (progress.refund_minor or 0) + sum(retried_refunds.values())
                 if retried_refunds or _add_to_preview(
-                    params, progress, cached_event.event, registration, unsent_refunds, day
+                    params, progress, cached_event.event, registration, unsent_refunds, day, rules
                 ):
                     # Waitlisted orders go first, so that none is promoted to a freed seat.
                     goes_last = params.action in DISCONTINUATIONS and not registration.waits()
@@ -599,18 +601,19 @@ def _add_to_preview(
     registration: Registration,
     unsent_refunds: UnsentRefundAmounts,
     day: Day | None,
+    rules: int,
 ) -> bool:
     """Return whether the action applies to the registration, and if so add its amounts to `progress`."""
     if params.from_day or params.unused:  # also selects orders whose partial refund is 0
         if event.status is not EventStatus.CANCELLED or not granted_refund_minor(event, registration):
             return False
-        refund_minor = remainder_refund_minor(event, registration, params.from_day or "")
+        refund_minor = remainder_refund_minor(event, registration, params.from_day or "", rules)
         progress.add_refund(
             refund_minor, min(refund_minor, unsent_refunds.unsendable_minor(registration, cancelled=True))
         )
     elif params.action in _REFUND_ACTIONS:
         percent = (params.percent or 0) if params.action is Action.RETURN_PART else 0
-        if not (refund_minor := granted_refund_minor(event, registration, percent)):
+        if not (refund_minor := granted_refund_minor(event, registration, percent, rules)):
             return False
         unsent_minor = unsent_refunds.unsendable_minor(
             registration, cancelled=event.status is EventStatus.CANCELLED, percent=percent

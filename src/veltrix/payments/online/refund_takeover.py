@@ -316,9 +316,7 @@ def _available_amounts(shares: Shares, at_ms: int) -> dict[tuple[str, int], int]
         event, registration, line = share.event, share.registration, share.line
         unused_minor = refundable_minor = line.owed_minor + line.undecided_minor
         if not share.is_inactive:
-            cancelled = if_cancelled(
-                event, registration, {ticket.number for ticket in registration.active_tickets()}, at_ms
-            )
+            cancelled = if_cancelled(event, registration, None, at_ms)
             refundable_minor = max(
                 unused_minor, payment_share_of(event, cancelled, line.payment.id).line.owed_minor
             )

@@ -30,6 +30,7 @@ from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.invoicing import needs_address
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
+from veltrix.domain.money.returns import donated_minor
 from veltrix.domain.money.unpaid import is_releasable
 from veltrix.domain.orders.registration import (
     ACTIVE,
@@ -63,7 +64,8 @@ def order_row(event: Event, registration: Registration, seq: int = 0) -> OrderRo
         statement = without_test_money(event, registration, statement)
         _add_money(figures, registration, statement)
         movements = [part for part in _movements(registration.id, statement) if part.amount_minor]
-        if event.status is EventStatus.CANCELLED and figures["money/payers"]:
+        settled_minor = statement.owed_minor + figures["money/donated"]
+        if event.status is EventStatus.CANCELLED and figures["money/returnable"] > settled_minor:
             labels |= Label.MONEY_KEPT
     counted = {name: amount for name, amount in figures.items() if amount} | label_figures(labels)
     person = registration.person if status in ACTIVE else ""
@@ -172,6 +174,7 @@ def _add_money(figures: _Figures, registration: Registration, statement: Stateme
     figures["money/priced"] += is_seated and registration.has_price()
     figures["money/due"] = statement.due_minor
     figures["money/fee"] = statement.fee_minor  # cancellation fees
+    figures["money/donated"] = min(statement.paid_minor, donated_minor(registration))  # without test money
     figures["money/withdrawn"] = statement.withdrawn_minor  # by banks, including open disputes
     figures["money/charged_back"] = statement.charged_back_minor
     # "received" is the gross amount, so it includes money that was later charged back or refunded.

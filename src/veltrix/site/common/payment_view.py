@@ -11,7 +11,7 @@ previous holder. Ben's page says so, without the amount.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Set
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from markupsafe import Markup
@@ -20,7 +20,8 @@ from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
-from veltrix.domain.orders.registration import Registration
+from veltrix.domain.money.returns import ReturnedBy
+from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.statement import Statement, holder_statement, if_cancelled, statement_of
 from veltrix.formatting.bank_transfers import BankTransferView, describe_transfer
 from veltrix.formatting.formatter import Formatter
@@ -148,15 +149,16 @@ class CancellationPreview(NamedTuple):
 def preview_cancellation(
     event: Event,
     registration: Registration,
-    ticket_numbers: Set[int],
+    ticket: Ticket | None,
     now_ms: int,
+    by: ReturnedBy,
     chargebacks: Mapping[str, int],
 ) -> CancellationPreview:
     """Simulate the cancellation, and compare the holder's statements before and after it.
 
     `chargebacks` has the amounts that banks took back, by payment id.
     """
-    cancelled_registration = if_cancelled(event, registration, ticket_numbers, now_ms)
+    cancelled_registration = if_cancelled(event, registration, ticket, now_ms, by)
     before, after = (
         holder_statement([(event, registration)]),
         holder_statement([(event, cancelled_registration)]),

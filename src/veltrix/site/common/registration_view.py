@@ -22,7 +22,7 @@ from veltrix.domain.events.event import Event, EventStatus, QuestionKind, Questi
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import AppliedCode
-from veltrix.domain.money.refunds import may_return
+from veltrix.domain.money.returns import ReturnedBy, donated_minor, donations_of_others, judge_return
 from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.orders.registration import (
     ACTIVE,
@@ -36,7 +36,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.passes import is_late_cancellation, visit_returns_until_ms
 from veltrix.domain.rules.test_mode import accepts_test_money
 from veltrix.domain.rules.transfers import may_transfer
-from veltrix.domain.slots.schedule import has_begun_slot, sorted_by_slot
+from veltrix.domain.slots.schedule import sorted_by_slot
 from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.domain.statement import holder_statement, refunds_previous_holder
 from veltrix.encoding.encryption import Person, PersonalData
@@ -337,14 +337,12 @@ class RegistrationViewBuilder:
             is_pending=is_changeable and self._is_pending(payment),
             may_confirm=is_changeable and only_ticket is None and self._may_confirm(),
             may_change=is_changeable and person is not None and not self._is_locked,
-            may_cancel=is_changeable
-            and only_ticket is None
-            and self._may_cancel(registration.active_tickets()),
+            may_cancel=is_changeable and only_ticket is None and self._may_cancel(None),
             permissions=list(self._permissions()),
             missing_files=self._missing_files() if is_changeable else [],
             missing_answers=self._missing_answers() if is_changeable else [],
             terms=self._cancellation_policy() if is_changeable else "",
-            back=self._refund_preview(registration.active_tickets()),
+            back=self._refund_preview(None),
             practice=registration.is_test_mode,
             waiting=list(self._waitlist_hints()) if status is RegistrationStatus.WAITLISTED else [],
             visit=self._visit_deadline_text() if is_changeable and only_ticket is None else "",
@@ -442,19 +440,19 @@ class RegistrationViewBuilder:
             return ""
         return self._text["visit_returns"].format(deadline=self._fmt.deadline(until_ms, spec.time_zone, "by"))
 
-    def _refund_preview(self, tickets: Sequence[Ticket]) -> RefundPreview | None:
-        """Describe the refund if these tickets are cancelled now: amount, method, fee and recipient."""
+    def _refund_preview(self, ticket: Ticket | None) -> RefundPreview | None:
+        """Describe the refund if the ticket or order is cancelled now: amount, method, fee and recipient."""
         registration, text = self._registration, self._text
         if self.holds_pass:
             late = is_late_cancellation(self._event.spec, registration, self._now_ms)
             return RefundPreview(text["visit_lost" if late else "visit_back"])
-        is_cancellable = self._can_change and all(ticket.active for ticket in tickets)
+        is_cancellable = self._can_change and (ticket is None or ticket.active)
         if not is_cancellable or registration.payment is UNSET:
             return None
         if not (self._has_payments or registration.payment.discounts):
             return None
         preview = preview_cancellation(
-            self._event, registration, {ticket.number for ticket in tickets}, self._now_ms, self.chargebacks
+            self._event, registration, ticket, self._now_ms, self._returned_by, self.chargebacks
         )
         if not (self._has_payments or preview.lost_discount_minor):
             return None
@@ -466,9 +464,9 @@ class RegistrationViewBuilder:
             account_hint = text["refund_split"].format(accounts=", ".join(self.refund_ibans))
         elif self.refund_ibans:
             account_hint = text["refund_goes"].format(iban=self.refund_ibans[0])
-        elif tickets[0].currency == SEPA_CURRENCY:
+        elif registration.seats[0].currency == SEPA_CURRENCY:
             account_hint = text["refund_asks"]
-        described = describe_cancellation(preview, tickets[0].currency, account_hint, self._fmt)
+        described = describe_cancellation(preview, registration.seats[0].currency, account_hint, self._fmt)
         return described if self._has_payments else described._replace(headline=text["nothing_paid_yet"])
 
     def _missing_files(self) -> list[str]:
@@ -530,7 +528,8 @@ class RegistrationViewBuilder:
             return status, ended_entry_heading(registration, self._language), ""
         heading = text[f"status_{status.value}"]
         if registration.is_donation and status in _DONATION_HEADINGS and not needs_mail_code(registration):
-            return status, text[_DONATION_HEADINGS[status]], ""
+            key = "status_cancelled" if donations_of_others(registration) else _DONATION_HEADINGS[status]
+            return status, text[key], ""
         if has_won(registration, event):
             heading = texts(self._language, "pages")["entry"]["won"]
         if registration.is_application:
@@ -584,19 +583,16 @@ class RegistrationViewBuilder:
             return False
         return spec.holds is None or spec.holds.registrant_may_confirm
 
-    def _may_cancel(self, tickets: Sequence[Ticket]) -> bool:
-        """Whether the holder may cancel these tickets. Leaving a waitlist and releasing a hold are always
-        allowed."""
-        if any(ticket.checked_in_ms is not None for ticket in tickets):
-            return False
-        if any(ticket.is_transferred and len(self._registration.group_of(ticket)) > 1 for ticket in tickets):
-            return False
-        confirmed = self._registration.status is RegistrationStatus.CONFIRMED
-        has_secured_ticket = any(ticket.has_place and ticket.held_until_ms is None for ticket in tickets)
-        if confirmed and has_secured_ticket and has_begun_slot(self._event.spec, tickets, self._now_ms):
-            return False
-        return may_return(self._event.spec, self._registration, self._now_ms) or not (
-            confirmed and has_secured_ticket
+    @property
+    def _returned_by(self) -> ReturnedBy:
+        return ReturnedBy.CONTACT if self._only_ticket is None else ReturnedBy.ATTENDEE
+
+    def _may_cancel(self, ticket: Ticket | None) -> bool:
+        """Whether the reader may cancel this ticket or add-on, or all tickets for None."""
+        order = self._registration
+        verdict = judge_return(self._event.spec, order, ticket, self._now_ms, self._returned_by)
+        return verdict.is_offered and bool(
+            ticket or verdict.numbers >= {item.number for item in order.tickets()}
         )
 
     def _ticket_view(self, index: int, ticket: Ticket) -> TicketView:
@@ -628,7 +624,6 @@ class RegistrationViewBuilder:
             else not ticket.part_of and len(registration.tickets_and_donations()) > len(group)
         )
         transferred = ticket.passed_on is not UNSET
-        ticket_and_addons = registration.returned_with(ticket)
         return TicketView(
             number=ticket.number,
             place=registration.place_of(ticket.number),
@@ -641,13 +636,13 @@ class RegistrationViewBuilder:
             checked_in=ticket.is_checked_in(event.spec.current_day(self._now_ms)),
             ticket=code,
             qr=qr,
-            may_cancel=is_changeable and is_cancellable_alone and self._may_cancel(ticket_and_addons),
-            back=None if ticket.part_of else self._refund_preview(ticket_and_addons),
+            may_cancel=is_changeable and is_cancellable_alone and self._may_cancel(ticket),
+            back=None if ticket.part_of else self._refund_preview(ticket),
             may_pass_on=is_changeable
             and ticket.admits
             and ticket.checked_in_ms is None
             and may_transfer(event.spec, registration, ticket.number),
-            addons=[self._addon_view(addon, ticket) for addon in sorted_by_slot(event.spec, addons)]
+            addons=[self._addon_view(addon) for addon in sorted_by_slot(event.spec, addons)]
             if ticket.active
             else [],
             more=self._available_addons(group[0], addons)
@@ -694,7 +689,7 @@ class RegistrationViewBuilder:
             return str(self._text["paid_elsewhere"])
         return self._fmt.price(ticket.price_minor, ticket.currency)
 
-    def _addon_view(self, addon_ticket: Ticket, ticket: Ticket) -> AddOnView:
+    def _addon_view(self, addon_ticket: Ticket) -> AddOnView:
         assert addon_ticket.addon is not UNSET
         text, status, state = self._text, addon_ticket.addon.status, ""
         price = self._price(addon_ticket)
@@ -711,11 +706,6 @@ class RegistrationViewBuilder:
         elif not addon_ticket.active:
             reasons = {AddOnStatus.FULL: "addon_full", AddOnStatus.EXPIRED: "addon_unpaid"}
             state = text[reasons.get(status, "seat_cancelled")]
-        may_cancel = (
-            self._can_change
-            and addon_ticket.active
-            and (bool(addon_ticket.slot) or ticket.checked_in_ms is None)
-        )
         return AddOnView(
             number=addon_ticket.number,
             title=self._title(addon_ticket),
@@ -723,8 +713,8 @@ class RegistrationViewBuilder:
             active=addon_ticket.active,
             state=state,
             waits=waits,
-            may_cancel=may_cancel and self._may_cancel([addon_ticket]),
-            back=None if waits else self._refund_preview([addon_ticket]),
+            may_cancel=self._can_change and addon_ticket.active and self._may_cancel(addon_ticket),
+            back=None if waits else self._refund_preview(addon_ticket),
             is_timed=bool(addon_ticket.slot),
         )
 
@@ -754,7 +744,9 @@ class RegistrationViewBuilder:
         registration, fmt, spec = self._registration, self._fmt, self._event.spec
         statement = holder_statement((event, booked) for booked, event in self.summed_occurrences)
         is_cancelled = self._event.status is EventStatus.CANCELLED
-        may_be_refunded = is_cancelled and statement.total_minor > statement.fee_minor
+        may_be_refunded = is_cancelled and statement.total_minor > statement.fee_minor + donated_minor(
+            registration
+        )
         retained_payments = [
             line for line in statement.payments if may_be_refunded and line.held_minor > line.refundable_minor
         ]

@@ -19,7 +19,7 @@ from msgspec import UNSET
 from veltrix.domain.commands import ChooseAddOn, Move
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.pricing import AppliedCode
-from veltrix.domain.money.refunds import may_return
+from veltrix.domain.money.returns import judge_return
 from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.admission import ticket_code_at
@@ -206,7 +206,9 @@ class SlotChoicePages:
         # The admission ticket: the item itself, or the ticket to which the add-on belongs.
         ticket = (active_ticket(order, item.addon.ticket) if item.addon else None) or item
         alternative_keys = [] if is_adding or item.slot else _alternative_addon_keys(spec, item)
-        may_remove = item.addon and not item.price_minor and may_return(spec, order, fmt.now_ms)
+        may_remove = (
+            item.addon and not item.price_minor and judge_return(spec, order, item, fmt.now_ms).is_offered
+        )
         response = pages.page(
             request,
             "order_slots.html",

@@ -17,6 +17,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
+from veltrix.domain.money.returns import donations_of_others, used_items
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import if_decided, statement_of
@@ -159,13 +160,13 @@ class RebookingSections:
         if access.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
             return 0
         statement = statement_of(event, registration)
-        used = any(ticket.checked_in_ms is not None for ticket in registration.seats)
-        if used or registration.status not in ACTIVE or statement.undecided_minor:
+        if used_items(registration) or registration.status not in ACTIVE or statement.undecided_minor:
             return 0
         if await self._refunds.chargebacks(access):
             return 0
         # Simulate the organizer's decision to refund, and return how much more would then be owed.
-        return statement_of(event, if_decided(event, registration)).owed_minor - statement.owed_minor
+        refunded = if_decided(event, registration, unused=bool(donations_of_others(registration)))
+        return statement_of(event, refunded).owed_minor - statement.owed_minor
 
 
 class RebookingPages:
@@ -194,7 +195,8 @@ class RebookingPages:
         registration = access.registration
         query = ""
         if await self._sections.claimable_refund_minor(access):
-            command = ReturnMoney(registration.id)
+            # A new holder claims only the tickets, not the donation of a previous one.
+            command = ReturnMoney(registration.id, unused=bool(donations_of_others(registration)) or UNSET)
             # The command's id derives from this name, so a double click submits the same command.
             request_name = f"{registration.id}/{registration.version}"
             if (

@@ -116,7 +116,12 @@ def test_losing_a_discount_by_cancelling_never_raises_the_total(tickets, discoun
     assert order.statement.total_minor == sum(marginal_prices(order.spec, tickets, None, now_ms))
     for number in random.sample(range(1, len(tickets) + 1), len(tickets) - 1):
         before = order.statement
-        preview = if_cancelled(order.partition.event(order.event), order.registration, {number}, now_ms)
+        preview = if_cancelled(
+            order.partition.event(order.event),
+            order.registration,
+            order.registration.seats[number - 1],
+            now_ms,
+        )
         order.send(Cancel(order.id, number), **AS_BUYER)
         after = order.statement
         assert after.total_minor <= before.total_minor and after.due_minor <= before.due_minor

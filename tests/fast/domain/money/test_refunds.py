@@ -18,7 +18,7 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.domain.conference import TRANSFER, conference, registration_after, submit_as_buyer
-from tests.support.domain.partition import Partition, partition_with_rules
+from tests.support.domain.partition import Partition, make_ticket_type, partition_with_rules
 from tests.support.domain.refunds import (
     DAY_S,
     FIRST_PAYMENT_ID,
@@ -506,7 +506,7 @@ def test_cancellation_preview_matches_the_result(partition: Partition, days):
     registration = buy_online(partition, event, "std", "std")
     set_days_before_event(partition, event, days)
     number = registration.seats[1].number
-    preview = if_cancelled(partition.event(event), registration, {number}, partition.now_ms)
+    preview = if_cancelled(partition.event(event), registration, registration.seats[1], partition.now_ms)
     after = registration_after(
         submit_as_buyer(partition, registration, commands.Cancel(registration.id, number))
     )
@@ -586,3 +586,26 @@ def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Part
     (line,) = statement(partition, registration).payments
     # The dinner's 4,000 are deducted from the failed refund.
     assert (line.failed_minor, line.automatic_minor) == (26_000, 0)
+
+
+@pytest.mark.parametrize(("rules", "owed_minor"), [(13, 1300), (14, 800)])
+def test_percentage_of_the_price_spares_donations_since_rules_14(rules, owed_minor):
+    partition = partition_with_rules(rules)
+    gift = replace(make_ticket_type("gift", price_minor=2500), admits=0, pools=())
+    event = paid_conference(partition, categories=(make_ticket_type("std", price_minor=4000), gift))
+    order = buy_online(partition, event, "std", "gift")
+    assert granted_refund_minor(partition.event(event), order, 20, rules) == owed_minor
+    partition.submit(commands.ReturnMoney(order.id, percent=20), event)
+    assert statement(partition, order).owed_minor == owed_minor
+
+
+@pytest.mark.parametrize(("rules", "owed_minor"), [(13, 30_000), (14, 15_000)])
+def test_later_date_restores_no_refund_since_rules_14(rules, owed_minor):
+    partition = partition_with_rules(rules)
+    event = partition.event(paid_conference(partition))
+    order = buy_online(partition, event.id)
+    set_days_before_event(partition, event.id, 8)
+    later = replace(event.spec, starts_local="2040-01-01T10:00", ends_local="2040-01-01T12:00")
+    assert partition.submit(commands.ChangeEvent(later, event.version), event.id).facts
+    submit_as_buyer(partition, order, commands.Cancel(order.id))
+    assert statement(partition, order).owed_minor == owed_minor

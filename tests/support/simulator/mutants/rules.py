@@ -13,7 +13,6 @@ _DECIDER = "veltrix.domain.decider"
 _STATE = "veltrix.domain.state"
 _SEATING = "veltrix.domain.waitlist_promotion"
 _ADMISSION = "veltrix.domain.rules.admission"
-_CANCELLING = "veltrix.domain.rules.cancelling"
 _CHECK_IN = "veltrix.domain.rules.check_in"
 _HOLDS = "veltrix.domain.rules.holds"
 _LOOKUP = "veltrix.domain.rules.lookup"
@@ -231,9 +230,9 @@ MUTANTS = (
         "add-ons belong to a ticket",
         (
             Patch(
-                _CANCELLING,
-                "    return registration.returned_with(ticket)\n",
-                "    return [ticket]\n",
+                "veltrix.domain.money.returns",
+                "else order.returned_with(ticket)\n",
+                "else [ticket]\n",
             ),
         ),
         features=("conference",),

@@ -1,0 +1,171 @@
+"""Decides a return: who may cancel which tickets, whether they were used, and what refund is promised.
+
+Rules, pages, previews and the box office ask `judge_return`, and `fees.apply_return` carries out its verdict.
+Refunds that cancel nothing share its definitions of used tickets and of donations. `rules` is always a
+version of the business rules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence, Set
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from msgspec import UNSET
+
+from veltrix.domain.accounts.account import Funds, Pot
+from veltrix.domain.events.event import EventSpec, FullRefund
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.money.refunds import cancellation_refund_percent, has_full_refund_offer, may_return
+from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rules_versions import Fix
+from veltrix.domain.slots.schedule import has_begun_slot
+
+
+class ReturnedBy(Enum):
+    CONTACT = auto()
+    ATTENDEE = auto()
+    """Somebody with the link to a single ticket."""
+    BOX_OFFICE = auto()
+    """Staff who act for the holder, also after the deadline for cancellations."""
+    ORGANIZER = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class ReturnVerdict:
+    """What a return ends and promises. A refused return states what it would do."""
+
+    by: ReturnedBy
+    items: Sequence[Ticket]
+    """The tickets, add-ons and donations that end."""
+    percent: int | None
+    """The promised part of their prices; None if the organizer decides."""
+    unpromised: Set[int]
+    """The numbers of the items about which the organizer decides, whatever `percent` is."""
+    refusal: tuple[Refusal, str] | None
+    """The reason, with a detail for engineers."""
+
+    @property
+    def numbers(self) -> set[int]:
+        return {item.number for item in self.items}
+
+    @property
+    def is_offered(self) -> bool:
+        """Whether pages offer the return."""
+        return bool(self.items) and not (self.refusal or self.unpromised)
+
+
+def judge_return(
+    spec: EventSpec,
+    order: Registration,
+    ticket: Ticket | None,
+    now_ms: int,
+    by: ReturnedBy = ReturnedBy.CONTACT,
+    rules: int = NEWEST_RULES,
+) -> ReturnVerdict:
+    """Decide the return of a ticket with its group and add-ons, or of the whole order for None."""
+    items = order.active_tickets() if ticket is None else order.returned_with(ticket)
+    refusal = _refusal(spec, order, items, now_ms, by, rules)
+    if by is ReturnedBy.CONTACT:
+        of_others = _transferred_items(order) | donations_of_others(order, rules)
+        items = [item for item in items if item.number not in of_others]
+        if ticket and ticket.number in of_others:
+            refusal = refusal or (Refusal.UNKNOWN_SEAT, f"ticket {ticket.number} was passed on")
+    percent = cancellation_refund_percent(spec, order, now_ms)
+    # A pass's holder can only withdraw from the contract, which charges the used visits.
+    pass_keys = {ticket_type.key for ticket_type in spec.categories if ticket_type.card}
+    if any(item.category in pass_keys for item in order.active_tickets()):
+        if by is ReturnedBy.ORGANIZER:
+            percent = None
+        elif by is not ReturnedBy.BOX_OFFICE and items and order.status is RegistrationStatus.CONFIRMED:
+            refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
+    unpromised = _unpromised(order, ticket, by, rules) & {item.number for item in items}
+    return ReturnVerdict(by, items, percent, unpromised, refusal)
+
+
+def _refusal(
+    spec: EventSpec, order: Registration, items: Sequence[Ticket], now_ms: int, by: ReturnedBy, rules: int
+) -> tuple[Refusal, str] | None:
+    if by is ReturnedBy.ORGANIZER or (by is ReturnedBy.BOX_OFFICE and rules < Fix.UNIFORM_RETURNS.since):
+        return None
+    has_deadline = by is not ReturnedBy.BOX_OFFICE and any(is_confirmed_ticket(order, item) for item in items)
+    if has_deadline and not may_return(spec, order, now_ms):
+        return Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event"
+    if any(item.checked_in_ms is not None for item in items):
+        reason = Refusal.ALREADY_CHECKED_IN if by is ReturnedBy.BOX_OFFICE else Refusal.SEAT_CHECKED_IN
+        return reason, "a seat that was checked in cannot be given back"
+    if has_deadline and has_begun_slot(spec, items, now_ms):
+        return Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels a slot that has begun"
+    return None
+
+
+def _unpromised(order: Registration, ticket: Ticket | None, by: ReturnedBy, rules: int) -> set[int]:
+    if by is ReturnedBy.ORGANIZER:
+        # An unpaid donation simply ends, so that a late payment for it is refunded like that for a ticket.
+        return used_items(order, rules) | {
+            part.seat for part in donated_funds(order, rules) if ticket is None
+        }
+    # An add-on with a time slot can be returned until the slot begins, also by a guest who is inside.
+    if (
+        ticket
+        and not ticket.slot
+        and is_confirmed_ticket(order, ticket)
+        and rules >= Fix.UNIFORM_RETURNS.since
+    ):
+        return used_items(order)
+    return set()
+
+
+def is_confirmed_ticket(order: Registration, ticket: Ticket) -> bool:
+    """Whether the ticket is confirmed. Giving up a hold or a waitlist position is free."""
+    return order.status is RegistrationStatus.CONFIRMED and ticket.has_place and ticket.held_until_ms is None
+
+
+def used_items(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
+    """Return the numbers of the checked-in tickets with their groups and add-ons, even if cancelled."""
+    used = [ticket for ticket in order.seats if ticket.checked_in_ms is not None]
+    if rules >= Fix.UNIFORM_RETURNS.since:
+        used = [member for ticket in used for member in order.group_of(ticket)]
+    numbers = {ticket.number for ticket in used}
+    return numbers | {item.number for item in order.seats if item.addon and item.addon.ticket in numbers}
+
+
+def full_refund_for(spec: EventSpec, order: Registration, now_ms: int) -> FullRefund | None:
+    """Return the full refund offered after the event moved, if it applies and a ticket is still unused."""
+    unused = {item.number for item in order.tickets() or order.donations()} - used_items(order)
+    return spec.full_refund if unused and has_full_refund_offer(spec, order, now_ms) else None
+
+
+def spared_donations(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
+    """Return the numbers of the donations, which a refund of tickets leaves alone."""
+    return {item.number for item in order.donations() if rules >= Fix.UNIFORM_RETURNS.since}
+
+
+def donated_funds(order: Registration, rules: int = NEWEST_RULES) -> list[Funds]:
+    """Return the money that pays for donations."""
+    numbers = spared_donations(order, rules)
+    funds = order.account.funds if order.account else ()
+    return [part for part in funds if part.pot is Pot.PRICE and part.seat in numbers]
+
+
+def donated_minor(order: Registration) -> int:
+    return sum(part.amount_minor for part in donated_funds(order))
+
+
+def donations_of_others(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
+    """Return the numbers of the donations that a previous holder has paid."""
+    if order.account is UNSET:
+        return set()
+    own_payments = {payment.id for payment in order.account.payments if payment.payer == order.account.order}
+    return {part.seat for part in donated_funds(order, rules) if part.payment not in own_payments}
+
+
+def _transferred_items(order: Registration) -> set[int]:
+    """Return the numbers of transferred tickets still in this order, with their groups and add-ons."""
+    return {
+        item.number
+        for ticket in order.tickets_and_donations()
+        if ticket.person is not UNSET and ticket.is_transferred
+        for item in order.returned_with(ticket)
+    }

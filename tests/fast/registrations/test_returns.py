@@ -1,0 +1,177 @@
+"""Returns that the ways out of the matrix do not reach. The event begins on 4 October 2031 at 17:00 UTC."""
+
+import re
+
+import pytest
+
+from tests.support.console.browsing import running_console
+from tests.support.console.money import figures
+from tests.support.platform import new_idempotency_key, running_platform
+from tests.support.rescheduling import (
+    PRICED_EVENT,
+    EventClient,
+    event_with_mail,
+    mail_text,
+    mails_after,
+    move_clock_to_utc,
+    open_event_client,
+    settle,
+)
+from tests.support.site.ticket_form import words
+
+GALA = PRICED_EVENT | {
+    "categories": [
+        {"key": "std", "price": {"amount_minor": 4000}},
+        {"key": "gift", "price": {"amount_minor": 2500}, "admits": 0},
+        {"key": "meal", "price": {"amount_minor": 1500}, "addon_to": []},
+    ],
+    "returning": True,
+    "refund_steps": [{"hours": 168, "percent": 100}, {"hours": 0, "percent": 50}],
+}
+TICKET, GIFT = {"category": "std"}, {"category": "gift"}
+NEW_TIME = {"starts_at": "2031-12-06T19:00", "full_refund": False}
+
+
+async def act(event, order, action, **body):
+    response = await event.platform.organizer.post(f"/v1/registrations/{order['id']}/{action}", json=body)
+    assert response.is_success, response.text
+
+
+async def buy(event, *seats, name="Ada"):
+    order = await event.order(name, seats)
+    await act(event, order, "payments", amount_minor=order["payment"]["due_minor"], source="at_door")
+    return order
+
+
+async def owed_minor(event, order):
+    await settle()
+    order = await event.read(order)
+    return (await event.platform.organizer.get(f"/v1/orders/{order['order']}")).json()["owed_minor"]
+
+
+@pytest.mark.parametrize("way", ["rescheduled twice", "without a date", "date set later", "edited"])
+@pytest.mark.parametrize(
+    ("moved_at", "refund_minor"), [("09-01T09:00", 4000), ("10-01T09:00", 2000), ("10-04T17:30", 0)]
+)
+async def test_a_move_extends_only_the_refunds_that_have_not_lapsed(way, moved_at, refund_minor):
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        order = await buy(event, TICKET)
+        await move_clock_to_utc(f"2031-{moved_at}")
+        if way == "edited":
+            times = {"starts_at": "2031-12-06T19:00", "ends_at": "2031-12-06T22:00"}
+            await event.call("PATCH", **times, full_refund_until=None)
+        elif way == "rescheduled twice":
+            await event.call("POST", "/reschedule", starts_at="2031-11-22T19:00", full_refund=False)
+        else:
+            await event.call("POST", "/postpone", full_refund=False)
+        if way in ("rescheduled twice", "date set later"):
+            await event.call("POST", "/reschedule", **NEW_TIME)
+        await event.call("PATCH", title="Renamed")
+        await move_clock_to_utc("2031-11-01T09:00")
+        assert (await event.cancel_as_attendee(order)).is_success
+        assert await owed_minor(event, order) == refund_minor
+
+
+async def test_terms_of_an_order_placed_after_a_rain_date_follow_the_next_move():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        await buy(event, TICKET)
+        await move_clock_to_utc("2031-10-04T17:30")
+        await event.call("POST", "/reschedule", starts_at="2031-10-25T19:00", full_refund=False)
+        await settle()
+        order = await buy(event, TICKET, name="Bob")
+        await event.call("POST", "/reschedule", **NEW_TIME)
+        await move_clock_to_utc("2031-11-01T09:00")
+        await event.cancel_as_attendee(order)
+        assert await owed_minor(event, order) == 4000
+
+
+@pytest.mark.parametrize("revalidates", [True, False])
+async def test_mail_about_a_new_time_says_whether_a_used_ticket_is_valid(revalidates):
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        await event.scan(await event.buy("Ada"))
+        await event.buy("Bob")
+        sent = await mails_after(
+            harness, event.call("POST", "/reschedule", **NEW_TIME, revalidate_tickets=revalidates)
+        )
+        assert ("valid for the new time" in sent["ada"]) == ("Please cancel" in sent["ada"]) == revalidates
+        assert ("stay used" in sent["ada"]) != revalidates and "stay used" not in sent["bob"]
+
+
+@pytest.mark.parametrize("cancelled", ["event", "order"])
+async def test_box_office_pays_out_a_used_ticket_only_after_the_organizer_has_decided(cancelled):
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        order = await buy(event, TICKET)
+        await event.scan(order)
+        await (event.call("POST", "/cancel") if cancelled == "event" else act(event, order, "cancel"))
+        platform.organizer.headers["authorization"] = f"Bearer {await platform.new_key('write', 'door')}"
+        body = {"ticket": order["seats"][0]["ticket"], "scan_id": new_idempotency_key()}
+        refused = await platform.organizer.post(f"{event.path}/door-refunds", json=body)
+        assert refused.json()["type"].endswith("already_checked_in")
+        await act(event, order, "money-returns")
+        for _attempt in range(2):
+            assert (await event.call("POST", "/door-refunds", **body))["cash_minor"] == 4000
+
+
+async def test_organizer_decides_about_the_extra_of_a_used_ticket():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        order = await buy(event, TICKET | {"addons": ["meal"]})
+        await event.scan(order)
+        assert (await event.cancel_as_attendee(order, seat=order["seats"][1]["number"])).is_success
+        assert await owed_minor(event, order) == 0
+        await act(event, order, "money-returns")
+        assert await owed_minor(event, order) == 1500
+
+
+async def test_new_holder_cancels_the_tickets_but_not_the_givers_donation():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        order = await buy(event, GIFT, TICKET, TICKET)
+        contact = {"name": "Bob", "email": "bob@example.org"}
+        sent = await mails_after(harness, act(event, order, "transfer", contact=contact))
+        received = {"link": re.search(r"/r/(r1\w+)", sent["bob"])[1]}
+        assert (await event.cancel_as_attendee(received, seat=order["seats"][0]["number"])).is_client_error
+        assert (await event.cancel_as_attendee(received)).is_success
+        await settle()
+        page = words((await harness.platform.public.get(f"/r/{received['link']}")).text)
+        assert "Order cancelled" in page
+        mails = [mail_text(mail) for mail in harness.mailbox.sent.values()]
+        assert sum("A ticket was cancelled" in text for text in mails) == 2
+        assert sum("To be refunded: €80" in text for text in mails) == 1
+
+
+async def test_late_payment_for_a_cancelled_order_goes_back_with_its_donation():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        order = await event.order("Ada", [TICKET, GIFT])
+        await act(event, order, "cancel")
+        await act(event, order, "payments", amount_minor=6500, source="transfer")
+        assert await owed_minor(event, order) == 6500
+
+
+async def test_refunded_amount_lowers_the_ticket_before_the_donation():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        order = await buy(event, TICKET, GIFT)
+        await act(event, order, "payments", amount_minor=-1000, accept_less=True)
+        assert [item["price"]["amount_minor"] for item in (await event.read(order))["seats"]] == [3000, 2500]
+
+
+async def test_console_shows_a_cancelled_event_as_unrefunded_until_only_donations_remain():
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await open_event_client(platform, GALA), await sign_in()
+        order = await buy(event, TICKET, GIFT)
+        await event.call("POST", "/cancel")
+        await settle()
+        assert "ada@example.org · Cancelled" in await owner.open("/console?q=ada")
+        assert figures(await owner.open("/console/finances"))["To refund or decide"] == "€40"
+        await act(event, order, "money-returns", unused=True)
+        await settle()
+        assert figures(await owner.open("/console/finances"))["To refund or decide"] == "€40"
+        assert "money_kept" not in (await platform.organizer.get("/v1/tasks")).text
+        await act(event, order, "money-returns")
+        assert await owed_minor(event, order) == 6500
