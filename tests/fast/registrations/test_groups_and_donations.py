@@ -16,6 +16,8 @@ from tests.support.console.forms import form_of
 from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.platform import EVENT, order_body, running_platform
+from tests.support.series.priced_dates import TIMES
+from tests.support.series.series import create_weekly_series, fetch_dates
 from tests.support.site.order_page import main_text
 from tests.support.site.ticket_form import (
     displayed_total,
@@ -350,3 +352,16 @@ async def test_a_code_keeps_its_reach_when_its_price_is_edited(option, euros):
         (code,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["access_codes"]
         await save_dialog(await sign_in(), event, f"tickets?edit=c-{code['id']}", {"c0.value": "7"})
         assert await euros_with_code(platform, event) == euros
+
+
+async def test_a_donation_for_a_date_does_not_block_a_change_to_that_date():
+    async with running_platform() as platform:
+        event = await platform.open_event(**TIMES | GALA, one_per_email=True)
+        series = await create_weekly_series(
+            platform, event=event, rule="FREQ=WEEKLY;COUNT=2", changeable_until=2
+        )
+        first, second = (date["event"] for date in await fetch_dates(platform, series))
+        await order(platform, second, "gift")
+        path, _ = await order(platform, first, "std")
+        response = await platform.public.post(f"{path}/other-dates", json={"event": second})
+        assert response.is_success, response.text
