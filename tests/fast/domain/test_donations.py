@@ -163,3 +163,12 @@ def test_only_one_of_an_invitees_donations_can_accept_the_invitation():
     ]
     assert refusals == [None, "party_too_large"]
     assert sale.order("bob", ["std"]).refusal == "invitation_used"
+
+
+@pytest.mark.parametrize(("selection", "status"), [("approval", "cancelled"), ("invitation", "confirmed")])
+def test_a_donation_outlasts_the_last_ticket_only_in_an_order_with_seats(selection, status):
+    """Otherwise the donation alone would wait for an approval, a draw or a seat."""
+    sale = Sale(SELECTIONS[selection], NEWEST_RULES)
+    order = sale.partition.registration(sale.order("bob", ["std", "gift"]).subject)
+    sale.partition.submit(Cancel(order.id, order.seats[0].number), sale.event)
+    assert sale.partition.registration(order.id).status == status

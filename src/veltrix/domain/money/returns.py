@@ -17,7 +17,7 @@ from veltrix.domain.accounts.account import Funds, Pot
 from veltrix.domain.events.event import EventSpec, FullRefund
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.refunds import cancellation_refund_percent, has_full_refund_offer, may_return
-from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket
+from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import has_begun_slot
@@ -66,6 +66,9 @@ def judge_return(
 ) -> ReturnVerdict:
     """Decide the return of a ticket with its group and add-ons, or of the whole order for None."""
     items = order.active_tickets() if ticket is None else order.returned_with(ticket)
+    ends_last_ticket = ticket is not None and all(other in items for other in order.tickets())
+    if ends_last_ticket and order.status not in SEATED and rules >= Fix.DONATION_IS_NO_TICKET.since:
+        items = order.active_tickets()  # a donation alone waits for no seat, draw or approval
     refusal = _refusal(spec, order, items, now_ms, by, rules)
     if by is ReturnedBy.CONTACT:
         of_others = _transferred_items(order) | donations_of_others(order, rules)
