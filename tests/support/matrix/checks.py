@@ -191,7 +191,12 @@ async def check_return(shop: Shop, own_path: str, order: Json, outcome: Outcome)
         body = {"ticket": ticket["ticket"], "scan_id": shop.client.new_id()}
         refund = (await shop.post(f"{shop.path}/door-refunds", body))["cash_minor"]
     else:
-        await shop.post(f"{own_path}/cancel", {"seat": ticket["number"]}, public=True)
+        try:
+            await shop.post(f"{own_path}/cancel", {"seat": ticket["number"]}, public=True)
+        except RefusedError:
+            if outcome.refund_minor is None:
+                return
+            raise
         after = (await shop.get(f"/v1/registrations/{order['id']}?consistency=strong"))["registration"]
         refund = (
             outcome.total_minor

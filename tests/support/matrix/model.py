@@ -62,8 +62,8 @@ class Outcome:
 
     tickets: tuple[Ticket, ...]
     total_minor: int
-    refund_minor: int
-    """The refund in cents by the cell's way out, or else if the buyer cancels the first ticket."""
+    refund_minor: int | None
+    """The refund by the cell's way out, or else for the first ticket; None if its return is refused."""
 
 
 class Model:
@@ -95,6 +95,8 @@ class Model:
         total = self._total(tickets, len(items))
         if self._cell.ending:
             return Outcome(tuple(tickets), total, self._refund_of_ending(tickets, total))
+        if self._cell.way is Way.TICKET_TRANSFER and tickets[0].item["category"] == DONATION:
+            return Outcome(tuple(tickets), total, None)  # only its giver takes back a donation
         # Cancelling the first ticket may cost the others their discount, which reduces the refund.
         first_ticket_value = total - self._total(tickets[1:], len(items) - 1)
         if Rule.RETURN_KEEPS_DISCOUNTS in self._differences:
