@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+import veltrix
 from veltrix.adapters.master_key import create_master_key, derive, read_master_key
 from veltrix.adapters.sqlite.durable_files import write_durably
 from veltrix.config import Config
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
 RESTORING: Final = "restoring"
 MOVED: Final = "moved"
 REPLICA: Final = "replica"
+_VERSION: Final = "version"
 _KEY_SAVED: Final = "key-saved"
 """The name of the file that holds the fingerprint of the master key that was backed up."""
 
@@ -108,6 +110,17 @@ class DataDirectory:
     def mark_moved(self, moved: Moved) -> None:
         """Write the `moved` marker, which blocks further use of this directory."""
         write_durably(self.path / MOVED, msgspec.json.encode(moved))
+
+    @property
+    def version(self) -> str:
+        """The version of Veltrix that last served or restored the data; empty up to release 1.0.0."""
+        file = self.path / _VERSION
+        return file.read_text("utf-8").strip() if file.exists() else ""
+
+    def note_version(self) -> None:
+        """Record that this version converts the data, so that a later backup is no way back."""
+        if self.version != veltrix.__version__:
+            write_durably(self.path / _VERSION, f"{veltrix.__version__}\n".encode())
 
     def command(self, name: str, *arguments: str | Path) -> str:
         """Return a shell command for this directory that an operator can copy."""

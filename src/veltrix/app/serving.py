@@ -95,6 +95,7 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
         data.refuse_outdated()
         if replica is not None:
             check_files(data.path)  # the first upload would copy any damage into the replica
+        data.note_version()
         migrate_uploads_to_files(data.path)  # moves uploads that old releases stored in SQLite into files
         port = listener.getsockname()[1]
         # Write the URLs to the lock file, where CLI commands look them up.

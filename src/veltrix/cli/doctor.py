@@ -51,7 +51,7 @@ def doctor(
     """Check a deployment end to end, and say how to fix problems.
 
     Checks engines, topics, schemas, clocks, file permissions, certificates, registration, payments and jobs.
-    Then it creates a test event of the organizer `veltrix-doctor`, registers for it, waits for the mail, and
+    Then it creates a test event of the organizer `veltrix-canary`, registers for it, waits for the mail, and
     cancels the event. Exit code 1 if a check fails.
     """
     loaded = load_config(file, data=data)
@@ -117,10 +117,17 @@ def _print_verdict(results: list[CheckResult], *, good: bool) -> None:
     from rich.text import Text
 
     from veltrix.cli.common.output import console
+    from veltrix.observability.problems import ProblemKind
+    from veltrix.ops.findings import State
 
     counts = Counter(result.state.value for result in results)
     summary = ", ".join(f"{counts[state]} {word}" for state, (_, _, word) in _MARKS.items() if counts[state])
-    headline = "The deployment works" if good else "The deployment has problems"
-    console().print(
-        Text(f"\n{headline}: {summary}.", style="bold green" if good else "bold red"), soft_wrap=True
-    )
+    if not good:
+        headline, colour = "The deployment has problems", "red"
+    elif any(
+        result.name == ProblemKind.PUBLIC_ADDRESS and result.state is not State.OK for result in results
+    ):
+        headline, colour = "Veltrix runs, but was not reached at its public address", "yellow"
+    else:
+        headline, colour = "The deployment works", "green"
+    console().print(Text(f"\n{headline}: {summary}.", style=f"bold {colour}"), soft_wrap=True)

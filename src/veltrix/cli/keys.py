@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+import os
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
@@ -18,6 +18,7 @@ from veltrix.cli.common.options import (
     platform_config,
     platform_urls,
 )
+from veltrix.domain.organizer_names import FORMER_CANARY_ORGANIZER, ORGANIZER_PATTERN
 from veltrix.ports.access import Scope
 
 if TYPE_CHECKING:
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-ORGANIZER_PATTERN: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
 LABEL_MAX_CHARS: Final = 200
 
 app = typer.Typer(help="Manage API keys.", no_args_is_help=True)
@@ -40,6 +40,25 @@ def check_organizer(organizer: str) -> None:
             "hyphens",
             param_hint="--organizer",
         )
+
+
+async def refuse_alias(config: Config, organizer: str) -> None:
+    """Raise a usage error if the name is an alias, whose links lead to another organizer."""
+    from veltrix.adapters.system import SystemClock, SystemEntropy
+    from veltrix.ops.stores import documents, links_signer
+    from veltrix.records.brandings import BrandingStore
+
+    if not os.access(config.secrets.master_key_file, os.R_OK):  # API keys can be created without it
+        return
+    async with documents(config) as store:
+        if (
+            organizer
+            in await BrandingStore(store, links_signer(config), SystemEntropy(), SystemClock()).aliases()
+        ):
+            raise typer.BadParameter(
+                f"{organizer!r} is an alias; use the stored name {FORMER_CANARY_ORGANIZER}, or another name",
+                param_hint="--organizer",
+            )
 
 
 @app.command("create")
@@ -67,6 +86,7 @@ def create(
     stored, key = new_api_key(organizer, scope or [Scope.WRITE], SystemEntropy(), SystemClock(), label)
 
     async def add(access: Access) -> None:
+        await refuse_alias(config, organizer)
         await access.add(stored)
 
     _with_key_store(config, add)

@@ -17,7 +17,7 @@ from veltrix.cli.common.options import (
     platform_config,
     platform_urls,
 )
-from veltrix.cli.keys import check_organizer
+from veltrix.cli.keys import check_organizer, refuse_alias
 from veltrix.ports.members import Role
 
 if TYPE_CHECKING:
@@ -55,6 +55,7 @@ def invite(
         raise typer.BadParameter(f"{email!r} is not a valid e-mail address", param_hint="--email") from error
 
     async def add(sign_ins: SignIns) -> str:
+        await refuse_alias(config, organizer)
         # Members are looked up by a keyed hash of their address, which `sign_ins.address` computes.
         memberships = await sign_ins.members.by_address(sign_ins.address_hash(address)) if address else []
         existing = next((candidate for candidate in memberships if candidate.organizer == organizer), None)

@@ -1,7 +1,7 @@
 """The canary of `veltrix doctor`: a test registration that goes through the whole platform.
 
 It creates an event over HTTP, registers for it, waits for the confirmation mail (the notice), and cancels the
-event. It leaves behind the cancelled event, under the organizer `veltrix-doctor`, and one sent mail.
+event. It leaves behind the cancelled event, under the organizer `veltrix-canary`, and one sent mail.
 """
 
 from __future__ import annotations
@@ -18,7 +18,6 @@ from urllib.request import ProxyHandler, Request, build_opener
 
 from veltrix.ops.findings import CheckResult, failed, ok, warning
 
-ORGANIZER: Final = "veltrix-doctor"
 TIMEOUT_S: Final = 15.0
 DECIDED_WITHIN_S: Final = 5.0
 NOTIFIED_WITHIN_S: Final = 60.0

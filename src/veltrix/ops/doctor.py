@@ -38,6 +38,7 @@ from veltrix.app.telemetry import certificate_files, not_after_s
 from veltrix.config import Config, LoadedConfig
 from veltrix.config.trial import is_trial
 from veltrix.domain import limits
+from veltrix.domain.organizer_names import CANARY_ORGANIZER
 from veltrix.manual import MANUAL
 from veltrix.observability.checker import RESOURCE as CHECKER
 from veltrix.observability.diagnosis import (
@@ -47,7 +48,7 @@ from veltrix.observability.diagnosis import (
     format_partitions,
 )
 from veltrix.observability.problems import ProblemKind
-from veltrix.ops.canary import ORGANIZER, Api, CanaryFailed, cancel_event, check_notice, register
+from veltrix.ops.canary import Api, CanaryFailed, cancel_event, check_notice, register
 from veltrix.ops.findings import (
     SKEW_DANGER_S,
     CheckResult,
@@ -65,7 +66,7 @@ from veltrix.ops.payment_check import examine_open_items
 from veltrix.ops.preflight.check import examine_engines
 from veltrix.ops.preflight.configuration import judge_files
 from veltrix.ops.preflight.maintenance import examine_maintenance
-from veltrix.ops.preflight.problems import examine_problems, send_test_alerts
+from veltrix.ops.preflight.problems import examine_mail, examine_problems, send_test_alerts
 from veltrix.ops.progress import examine_progress
 from veltrix.ops.rules_pin import examine_rules
 from veltrix.ports.errors import PortError, TermsBehind
@@ -109,6 +110,7 @@ async def examine_all(
     config = loaded_config.config
     add(_check_secret_files(loaded_config))
     add(await asyncio.to_thread(_check_certificates, config))
+    has_data = True
     if config.clustered:
         add(_engine_results(await examine_engines(config, processes=None)))
         add(await _check_schemas(config))
@@ -119,7 +121,7 @@ async def examine_all(
         add(await examine_maintenance(config))
     else:
         disk_ok = not config.data.directory.is_dir() or add(_check_disk(config.data.directory))
-        if add(_check_data_directory(config)) and disk_ok:
+        if has_data := add(_check_data_directory(config)) and disk_ok:
             add(await examine_progress(config))
             add(await examine_rules(config))
             add(await examine_problems(config))
@@ -130,6 +132,8 @@ async def examine_all(
         return results
     url = options.url or await asyncio.to_thread(_registration_url, config)
     reported_checks = {ProblemKind.CERTIFICATE, *(result.name for result in results)}
+    if has_data:
+        reported_checks.add(ProblemKind.MAIL)
     is_serving = add(await asyncio.to_thread(_check_registration_service, url, reported_checks))
     # A trial copy of a deployment must not contact payment providers.
     if not is_trial(config):
@@ -143,6 +147,8 @@ async def examine_all(
         add([skipped("canary", "registration does not answer or is not ready", remedy)])
     else:
         add(await _run_canary(config, url, options.mail_to))
+    if has_data:  # last, because a mail server counts as failing until a mail such as the canary's succeeds
+        add(await examine_mail(config))
     return results
 
 
@@ -427,7 +433,7 @@ async def _canary_api_key(config: Config) -> AsyncIterator[str]:
         yield configured_key
         return
     async with api_keys(config) as key_store:
-        key, secret = new_api_key(ORGANIZER, [Scope.WRITE], SystemEntropy(), SystemClock(), "canary")
+        key, secret = new_api_key(CANARY_ORGANIZER, [Scope.WRITE], SystemEntropy(), SystemClock(), "canary")
         await key_store.add(key)
         try:
             yield secret

@@ -20,7 +20,9 @@ from veltrix.domain.colours import is_colour, shades_of
 from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.events.event import Event
 from veltrix.domain.languages import canonical_tag
+from veltrix.domain.organizer_names import FORMER_CANARY_ORGANIZER
 from veltrix.formatting.codes import parse_colour
+from veltrix.organizers.aliases import AliasChoice
 from veltrix.organizers.images import ImageOperations
 from veltrix.ports.access import Scope
 from veltrix.ports.branding import absolute_link
@@ -73,6 +75,7 @@ class BrandingIn(msgspec.Struct, forbid_unknown_fields=True):
     terms: WebAddress = ""
     region: Annotated[str, Meta(max_length=2, examples=["US"])] | UnsetType = UNSET
     languages: Annotated[list[Locale], Meta(max_length=limits.MESSAGE_LANGUAGES_MAX)] | UnsetType = UNSET
+    alias: Annotated[str, Meta(max_length=limits.SLUG_MAX_CHARS)] | UnsetType = UNSET
 
 
 class BrandingOut(msgspec.Struct):
@@ -92,6 +95,7 @@ class BrandingOut(msgspec.Struct):
     terms: str
     region: str
     languages: list[str]
+    alias: str | UnsetType = UNSET
 
 
 _EXAMPLE: Final = {
@@ -112,7 +116,9 @@ class BrandingOperations:
         links: Links,
         brandings: BrandingStore,
         images: ImageOperations,
+        aliases: AliasChoice,
     ) -> None:
+        self._aliases = aliases
         self._settings = settings
         self._links = links
         self._brandings = brandings
@@ -203,6 +209,8 @@ class BrandingOperations:
             image = getattr(body, name)
             if image and not await self._images.exists(organizer, image):
                 faults.append(FieldFault(f"/{name}", "unknown_image"))
+        if body.alias and not _may_have_alias(organizer, event):
+            faults.append(FieldFault("/alias", "unknown_field"))
         if faults:
             raise invalid_body(*faults)
         for name in LEGAL_TEXTS:  # store links to texts hosted here as paths, as the base URL may change
@@ -214,7 +222,10 @@ class BrandingOperations:
         fields["languages"] = (
             previous.languages if body.languages is UNSET else tuple(map(canonical_tag, body.languages))
         )
-        stored = StoredBranding(**fields)
+        aliases = previous.aliases
+        if (alias := fields.pop("alias")) not in (UNSET, previous.alias):
+            aliases = await self._aliases.choose(aliases, alias)
+        stored = StoredBranding(**fields, aliases=aliases)
         if not await self._brandings.save(organizer, event, stored):
             raise Problem("overloaded").retry_after(1)
         # The contact address is shared with the invoice details, which only admins may change.
@@ -233,7 +244,13 @@ class BrandingOperations:
         )
         fields = {name: getattr(branding, name) for name in BrandingIn.__struct_fields__}
         fields |= {name: absolute_link(fields[name], self._links.file("")) for name in LEGAL_TEXTS}
+        if not _may_have_alias(organizer, event):
+            del fields["alias"]
         return BrandingOut(**fields, logo_url=logo, picture_url=picture)
+
+
+def _may_have_alias(organizer: str, event: str) -> bool:
+    return organizer == FORMER_CANARY_ORGANIZER and not event
 
 
 def _validate(body: BrandingIn, private_domains: tuple[str, ...]) -> Iterator[FieldFault]:

@@ -16,7 +16,8 @@ class Branding:
     `logo` is the path of an image of this size in pixels, and `picture` that of the image on an event's page;
     `contact` is an e-mail address, and `address` a postal one; `imprint`, `privacy` and `terms` are URLs,
     or the paths of texts that were typed in. `region` is a country code for the formats of dates and
-    numbers, and `languages` are those that the organizer has chosen to offer.
+    numbers, and `languages` are those that the organizer has chosen to offer. `alias` replaces the
+    organizer's stored name in links.
     """
 
     name: str = ""
@@ -34,6 +35,7 @@ class Branding:
     terms: str = ""
     region: str = ""
     languages: tuple[str, ...] = ()
+    alias: str = ""
 
     def with_absolute_links(self, base_url: str) -> Branding:
         """Return a copy whose legal links are absolute URLs, as mails need."""

@@ -13,6 +13,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.organizer_names import FORMER_CANARY_ORGANIZER
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.ports.branding import Branding
 from veltrix.ports.documents import Documents
@@ -45,6 +46,12 @@ class StoredBranding(msgspec.Struct, frozen=True, omit_defaults=True):
     same_as: str = ""
     region: str = ""
     languages: tuple[str, ...] = ()
+    aliases: tuple[str, ...] = ()
+    """The organizer's current alias, followed by the earlier ones."""
+
+    @property
+    def alias(self) -> str:
+        return self.aliases[0] if self.aliases else ""
 
 
 class BrandingStore:
@@ -72,7 +79,7 @@ class BrandingStore:
         picture = override.picture or default.picture
         picture_size = image_size_from_name(picture) if picture else (0, 0)
         return Branding(
-            override.name or default.name,
+            override.name or default.name or default.alias,
             image_path(organizer, logo) if logo else "",
             width,
             height,
@@ -86,7 +93,12 @@ class BrandingStore:
             override.terms or default.terms,
             override.region or default.region,
             override.languages or default.languages,
+            default.alias,
         )
+
+    async def aliases(self) -> tuple[str, ...]:
+        """Return the aliases of the only organizer that can have any. Cached for a few seconds."""
+        return (await self._cache.get(FORMER_CANARY_ORGANIZER, _ORGANIZER_RECORD_ID)).aliases
 
     async def stored(self, organizer: str, event: str = "") -> StoredBranding:
         """Load an organizer's branding or an event's overrides, bypassing the cache."""

@@ -19,6 +19,7 @@ from veltrix.jobs.reaction_lag import ReactionLag
 from veltrix.jobs.reactions import Backlogs
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
+from veltrix.organizers.aliases import accept_aliases
 from veltrix.ports.errors import PortError
 from veltrix.registrations.order_rows.text_writer import write_search_texts
 from veltrix.server.api_docs import ApiDocs
@@ -66,6 +67,7 @@ class RegistrationService:
             operations, base.ports.queries, base.stores.locks, settings.body_max_bytes
         )
         self._api_docs = ApiDocs(pages, operations, settings.version, settings.base_url)
+        operations = [accept_aliases(base.stores.brandings, operation) for operation in operations]
         idempotent = map(base.idempotency_keys.wrap_operation, map(waiting_pages.wrap_operation, operations))
         documentation = binder.bind(self._api_docs, ManualPages(pages))
         self.app = App(

@@ -98,9 +98,9 @@ class Links:
     def event_page(self, event: str) -> str:
         return f"{self.base_url}/e/{event}"
 
-    def named_page(self, event: Event) -> str:
-        """The readable URL of an event's public page, with organizer and slug."""
-        return f"{self.base_url}/e/{event.organizer}/{event.spec.slug}"
+    def named_page(self, event: Event, alias: str) -> str:
+        """The readable URL of an event's public page, with the organizer or its alias, and the slug."""
+        return f"{self.base_url}/e/{alias or event.organizer}/{event.spec.slug}"
 
     def file(self, path: str) -> str:
         """The absolute URL of a path on this site."""

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 from tests.support.cluster.guide import PUBLIC_NAME, SMALL_JVM
 from tests.support.cluster.machines import NAMES, OUTSIDER
 from tests.support.cluster.mirror import MIRROR_URL, Mirror
-from tests.support.docs.server.machine import build_wheel
+from tests.support.docs.server.wheel import build_wheel
 from tests.support.paths import ROOT
 from tests.support.programs import installed
 

@@ -21,7 +21,7 @@ from tests.support.cluster.machines import NAMES, OUTSIDER, PROVIDERS, Machines
 from tests.support.cluster.releases import released_file
 from tests.support.docs import pages
 from tests.support.docs.server.debian import install
-from tests.support.docs.server.machine import build_wheel
+from tests.support.docs.server.wheel import build_wheel
 from tests.support.engines import free_port, listens, running
 from tests.support.paths import ROOT
 from tests.support.programs import program

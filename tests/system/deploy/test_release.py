@@ -12,7 +12,7 @@ from importlib.metadata import version
 import pytest
 from packaging.requirements import Requirement
 
-from tests.support.docs.server.machine import build_wheel
+from tests.support.docs.server.wheel import build_wheel
 from tests.support.paths import ROOT
 from tests.support.programs import installed
 

@@ -5,39 +5,40 @@ except for the differences that an `ExpectedChange` entry allows and explains.
 """
 
 import io
-import json
-import re
 import subprocess
+import textwrap
 import zipfile
 
 import pytest
 
 from tests.support.cluster.releases import RELEASES
-from tests.support.docs import pages
 from tests.support.docs.server.commands import commands
-from tests.support.docs.server.machine import build_wheel, needs_root, run_as_root
+from tests.support.docs.server.server import LOCAL_MAIL, running_server, server_image
+from tests.support.docs.server.snapshot import stable_snapshot
+from tests.support.docs.server.wheel import build_wheel
 from tests.support.engines import unavailable
 from tests.support.paths import ROOT
 from tests.support.released.stored import (
     PREVIOUS_RELEASE,
     ExpectedChange,
-    RequestKey,
     differences,
     unexplained_differences,
 )
 from veltrix import __version__
+from veltrix.cli.common.exit_codes import ExitCode
 
 PREVIOUS = PREVIOUS_RELEASE.folder.name
 SETTINGS = f"""
-[data]
-directory = "/var/lib/veltrix"
-[http]
-public_url = "https://tickets.example.org"
-trusted_proxies = ["127.0.0.1/32"]
 [draws]
 test_beacon_key = "{PREVIOUS_RELEASE.beacon_key("embedded")}"
 [payments]
 stripe_url = "http://127.0.0.1:1"  # the release's data has an account; no provider answers
+"""
+FIRST_SETUP = f"""
+useradd --system --home-dir /var/lib/veltrix veltrix
+chown -R veltrix: /var/lib/veltrix && chmod -R go= /var/lib/veltrix
+echo s3cret | /opt/veltrix/bin/veltrix setup tickets.example.org you@example.org {LOCAL_MAIL} \\
+  --replica /mnt/backup/tickets --yes
 """
 EXPECTED_UPDATE_CHANGES: list[ExpectedChange] = []
 SALES_PAUSED = "a restore pauses online sales if the payment provider does not respond"
@@ -62,58 +63,42 @@ def extract_previous_release(folder):
         archive.extractall(folder)
 
 
-def install_script(manual):
-    """Return the old manual's installation commands, adapted to existing data and no mail server."""
-    blocks = pages.blocks(manual.read_text(encoding="utf-8"))
-    name, files, *_ = [block.text for block in blocks if "server" in block.info]
-    settings = "install -g veltrix -m 640 veltrix.toml /etc/veltrix/veltrix.toml"
-    data = "chown -R veltrix: /var/lib/veltrix"
-    return "\n".join([name, files, settings, data, "systemctl enable --now veltrix.service"])
-
-
-def load_responses(file):
-    """Load the responses that tests/support/docs/server/ask.py recorded."""
-    return {
-        RequestKey(user, path): response
-        for user, path, response in json.loads(file.read_text(encoding="utf-8"))
-    }
+def update_with_a_failing_backup(server, update):
+    server.run("chmod 500 /var/backups/veltrix")
+    output = server.run(update, exit_code=ExitCode.UNAVAILABLE)
+    assert "its data is unchanged" in output and "Going back" not in output
+    server.run("chmod 700 /var/backups/veltrix; ! systemctl is-active veltrix")
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(5400)
-def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
-    needs_root()
+async def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     extract_previous_release(tmp_path / "old")
-    build_wheel(tmp_path / "old", tmp_path)
-    new_wheel = build_wheel(ROOT, tmp_path / "old")
-    (tmp_path / "veltrix.toml").write_text(SETTINGS)
-    data = tmp_path / "machine" / "lib" / "veltrix"
-    data.mkdir(parents=True)
-    PREVIOUS_RELEASE.unpack_embedded(data)
-    update, rollback = commands("operators/updating.md", new_wheel.name, "Update one machine")
-    record_responses = (
-        "/opt/veltrix/bin/veltrix --version; $TOOLS/python-with-tests -m tests.support.docs.server.ask"
-    )
-    steps = [
-        install_script(tmp_path / "old" / "docs" / "operators" / "index.md"),
-        f"{record_responses} before.json",
-        f"cp old/{new_wheel.name} .",
-        update,
-        f"{record_responses} after.json",
-        rollback,
-        f"{record_responses} back.json",
-    ]
-    output = run_as_root(tmp_path, "\n".join(steps))
-    before, after, rolled_back = [
-        load_responses(tmp_path / f"{name}.json") for name in ("before", "after", "back")
-    ]
-    assert re.findall(r"^veltrix (\d\S+)", output, re.MULTILINE) == [
-        PREVIOUS,
-        __version__,  # the last step of the update
-        __version__,
-        PREVIOUS,
-    ]
-    assert "PASS" in output and "VERDICT OPEN" in output
+    old_wheel, new_wheel = build_wheel(tmp_path / "old", tmp_path), build_wheel(ROOT, tmp_path)
+    update, rollback = commands("operators/updating.md", "Update one machine")
+    with server_image(tmp_path / "debian", old_wheel, new_wheel) as image:
+        for directory in ("etc/veltrix", "var/lib/veltrix"):
+            (image / directory).mkdir()
+        (image / "etc/veltrix/veltrix.toml").write_text(SETTINGS)
+        PREVIOUS_RELEASE.unpack_embedded(image / "var/lib/veltrix")
+        async with running_server(tmp_path / "machine", image) as server:
+            # Each setup fails its check of the payment provider, and must leave the server running.
+            server.run(FIRST_SETUP, exit_code=1)
+            server.run("curl --silent --retry 8 --retry-all-errors https://tickets.example.org/livez")
+            before = await stable_snapshot(server.client)
+
+            update_with_a_failing_backup(server, f"NEW={new_wheel.name}; echo y | ({update})")
+            output = server.run("echo y | veltrix setup", exit_code=1)
+            assert "VERDICT PASS" in output and "✓ public_address" in output and "✓ replica" in output
+            assert "Keep your" not in output and "Set in" not in output
+            assert textwrap.indent(rollback.strip(), "  ") in output
+            assert __version__ in server.run("veltrix --version")
+            assert "Back up" not in server.run("echo n | veltrix setup || true")
+            after = await stable_snapshot(server.client)
+
+            assert "VERDICT OPEN" in server.run(f"OLD={old_wheel.name}; {rollback}")
+            assert f"veltrix {PREVIOUS}" in server.run("veltrix --version")
+            rolled_back = await stable_snapshot(server.client)
     assert (
         sum(response.get("pages", []) != [] for response in before.values() if isinstance(response, dict)) > 0
     )

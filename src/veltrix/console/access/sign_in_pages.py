@@ -9,7 +9,6 @@ for the names of the organizer and its first owner.
 
 from __future__ import annotations
 
-import re
 from typing import Final
 from urllib.parse import parse_qsl
 
@@ -31,6 +30,7 @@ from veltrix.console.common.pages import (
 )
 from veltrix.console.common.sessions import SESSION_COOKIE, Profile
 from veltrix.domain import limits
+from veltrix.domain.organizer_names import ORGANIZER_PATTERN, RESERVED_ORGANIZERS
 from veltrix.messaging.mail_state import ANY_ORGANIZER
 from veltrix.ports.access import Access
 from veltrix.ports.members import Member, Role, SignIn
@@ -41,7 +41,6 @@ from veltrix.web.authorization import Audience
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
 
-_ORGANIZER_SLUG: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
 _OWN_SITE: Final = frozenset({b"same-origin", b"none"})
 """The values of `Sec-Fetch-Site` for requests that no other site has triggered."""
 
@@ -152,8 +151,10 @@ class SignInPages:
         faults = list(check_line("name", fields.get("name", "")))
         if fields.get("email", "").strip():
             faults += check_email("email", fields["email"], self.console.settings.current.private_domains)
-        if not _ORGANIZER_SLUG.fullmatch(organizer):
+        if not ORGANIZER_PATTERN.fullmatch(organizer):
             faults.append(FieldFault("organizer", "blank"))
+        elif organizer in RESERVED_ORGANIZERS:
+            faults.append(FieldFault("organizer", "short_address_taken"))
         if faults:
             raise invalid_body(*faults)
         profile = Profile(fields["name"].strip(), fields.get("email", "").strip())
@@ -175,7 +176,8 @@ class SignInPages:
         """Return the organizers that already have events or API keys, for the first owner to choose from."""
         with_keys = {key.organizer for key in await self._access.keys()}
         with_events = await self._queries.organizers(limits.ORGANIZERS_OFFERED_MAX)
-        return [*with_events, *sorted(with_keys - {*with_events})][: limits.ORGANIZERS_OFFERED_MAX]
+        names = [*with_events, *sorted(with_keys - {*with_events})]
+        return [name for name in names if name not in RESERVED_ORGANIZERS][: limits.ORGANIZERS_OFFERED_MAX]
 
     async def _read_form(self, request: HttpRequest) -> Fields:
         """Parse the submitted form, rejecting cross-site requests to prevent login CSRF."""

@@ -87,11 +87,11 @@ class Header:
     """The link from an occurrence to its series."""
 
 
-def public_url(event: EventOut) -> str:
+def public_url(event: EventOut, organizer_slug: str) -> str:
     """Return the event page's URL with the slug instead of the id."""
     if event.series:  # the slug may resolve to the whole series
         return event.url
-    return f"{event.url.removesuffix(event.id)}{event.organizer}/{event.slug}"
+    return f"{event.url.removesuffix(event.id)}{organizer_slug}/{event.slug}"
 
 
 def _unused_tabs(event: EventOut) -> set[str]:
@@ -124,8 +124,9 @@ def _unused_tabs(event: EventOut) -> set[str]:
 class Navigation:
     """The links of one member on the page at `path`."""
 
-    def __init__(self, member: Member, path: str, fmt: Formatter) -> None:
+    def __init__(self, member: Member, organizer_slug: str, path: str, fmt: Formatter) -> None:
         self._member = member
+        self._organizer_slug = organizer_slug
         self.may_revive = False
         """Whether the page's event has ended, but can still be rescheduled or cancelled."""
         self._fmt = fmt
@@ -180,7 +181,7 @@ class Navigation:
         state = next((name for name in ("open", "closed", "draft") if name in statuses), "ended")
         buttons = [Link(labels["share"], f"{whole_series.path}/share", icon="link", dialog=True)]
         if state != "draft":
-            public_path = series_path(self._member.organizer, series.id, series.slug or "")
+            public_path = series_path(self._organizer_slug, series.id, series.slug or "")
             buttons.append(Link(self._text["nav"]["view_page"], public_path, icon="external"))
         drafts = [
             occurrence
@@ -311,7 +312,9 @@ class Navigation:
         if is_office_member:
             yield Link(self._text["share"]["title"], f"{base_path}/share", icon="link", dialog=True)
         if event.status != "draft":
-            yield Link(self._text["nav"]["view_page"], public_url(event), icon="external")
+            yield Link(
+                self._text["nav"]["view_page"], public_url(event, self._organizer_slug), icon="external"
+            )
         elif is_office_member:
             yield Link(self._text["new_event"]["preview"], f"{base_path}/preview", icon="external")
 

@@ -86,7 +86,8 @@ class Visitor:
         self.text = texts(self.language, "console")  # the translations
         self.fmt = Formatter(regional(self.language, request.branding.region), console.clock.now_ms())
         self.offered_languages = offered_languages(request.branding.languages)
-        self.navigation = Navigation(visit.member, request.scope["path"], self.fmt)
+        self.organizer_slug = request.branding.alias or visit.member.organizer  # for public links
+        self.navigation = Navigation(visit.member, self.organizer_slug, request.scope["path"], self.fmt)
         self._header: Header | None = None
         self._is_series_updating = False
         self._submitted_key = ""  # the Idempotency-Key of the submitted form

@@ -85,6 +85,8 @@ class BrandingPages:
             changes = {
                 name: branding_text(name, merged[name]) for name in ("name", "contact", *_SELLER_FIELDS)
             }
+            if "alias" in merged:
+                changes["alias"] = merged["alias"]
             colour = merged["colour"].lower()
             # The input always submits a colour. Storing the inherited one would stop the inheritance.
             changes["colour"] = "" if colour == inherited_colour else colour
@@ -165,9 +167,10 @@ def _regions(visitor: Visitor) -> dict[str, str]:
 
 
 def _fields(branding: BrandingOut, inherited_colour: str) -> Fields:
-    values = msgspec.structs.asdict(branding)
+    values = msgspec.to_builtins(branding)
     colour = branding.colour if is_colour(branding.colour) else inherited_colour
-    return {name: values[name] for name in ("name", "contact", *_SELLER_FIELDS)} | {"colour": colour}
+    names = ("name", "alias", "contact", *_SELLER_FIELDS)
+    return {name: values[name] for name in names if name in values} | {"colour": colour}
 
 
 def _api_path(visitor: Visitor) -> str:

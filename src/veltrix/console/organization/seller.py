@@ -59,7 +59,7 @@ async def seller_of(visitor: Visitor) -> Seller:
 async def save_branding(
     visitor: Visitor, saved: BrandingOut, changes: dict[str, Any], path: str = "/v1/branding"
 ) -> None:
-    body = {name: getattr(saved, name) for name in BrandingIn.__struct_fields__}
+    body = {name: getattr(saved, name) for name in BrandingIn.__struct_fields__ if name != "alias"}
     await visitor.api.put(path, body | changes)
 
 

@@ -45,7 +45,7 @@ class WebsitePages:
             "website.html",
             website=await visitor.api.read(Website, _WEBSITE),
             offers=await _public_offers(visitor),
-            public_url=f"{self.console.settings.current.base_url}/e/{visitor.member.organizer}",
+            public_url=f"{self.console.settings.current.base_url}/e/{visitor.organizer_slug}",
         )
 
     @console_page("GET", "/website/sites", "websiteSites", Scope.WRITE)

@@ -104,7 +104,7 @@ class SeriesOptionPages:
         self, visitor: Visitor, whole_series: WholeSeries, fields: Fields, problem: Problem | None = None
     ) -> HttpResponse:
         series = whole_series.series
-        path = series_path(visitor.member.organizer, series.id, series.slug or "")
+        path = series_path(visitor.organizer_slug, series.id, series.slug or "")
         url = self.console.settings.current.base_url + path
         return visitor.page(
             "series_share.html",

@@ -106,7 +106,7 @@ async def _share_dialog(
         "share.html" if link_fields is None else "short_link.html",
         problem,
         event=event,
-        url=short_link.url or public_url(event),
+        url=short_link.url or public_url(event, visitor.organizer_slug),
         embed_code=f'<script src="{base_url}/embed.js" data-event="{event.id}" async></script>',
         preview_url=preview.url,
         short_prefix=f"{base_url.partition('://')[2]}/s/",

@@ -151,7 +151,8 @@ class TicketPages:
         writer = csv.writer(table)
         writer.writerow([words["code"], words["used"], words["code_address"]])
         for code in batch.codes:
-            writer.writerow([code.code, words["used"] if code.used else "", link_with_code(event, code.code)])
+            link = link_with_code(event, visitor.organizer_slug, code.code)
+            writer.writerow([code.code, words["used"] if code.used else "", link])
         disposition = (b"content-disposition", f'attachment; filename="{batch.key}.csv"'.encode())
         return HttpResponse(200, table.getvalue().encode("utf-8-sig"), [*SECURITY_HEADERS, disposition], _CSV)
 

@@ -128,6 +128,7 @@ class TicketsView:
         self._fmt = visitor.fmt
         self._event = event
         self._sales = sales
+        self._organizer_slug = visitor.organizer_slug
         # The optional inputs that do not apply to this event.
         self._unavailable_options = {"approval"} if event.series or event.id.startswith(SERIES) else set()
         if len(event.days) <= 1:
@@ -358,7 +359,7 @@ class TicketsView:
             detail=" · ".join(filter(None, details)),
             sold=code.used or 0,
             most=(code.uses or 0) if isinstance(code, AccessCodeOut) else code.count,
-            link=link_with_code(self._event, text) if text else "",
+            link=link_with_code(self._event, self._organizer_slug, text) if text else "",
         )
 
     def _describe_code_effect(self, code: Code) -> str:
@@ -404,5 +405,5 @@ class TicketsView:
         return removed and not any(self._sales.taken_or_waitlisted.get(key) for key in ticket_type.keys)
 
 
-def link_with_code(event: EventOut, code: str) -> str:
-    return f"{public_url(event)}?code={quote(code, safe='')}"
+def link_with_code(event: EventOut, organizer_slug: str, code: str) -> str:
+    return f"{public_url(event, organizer_slug)}?code={quote(code, safe='')}"

@@ -66,6 +66,14 @@ def judge_safeguards(config: Config) -> Iterator[Finding]:
             "if the disk fails, everything since the last backup is lost",
             "set it to turn on the continuous backup",
         )
+    for key, directory in _replicas_beside_data(config).items():
+        yield advice(
+            "replica_beside_data",
+            key,
+            f"{directory}, on the disk of the data",
+            "if the disk fails, both are lost",
+            "mount another disk there, or replicate to S3 or SFTP",
+        )
     if not (config.alerts.mail_to or config.alerts.chat_url):
         yield advice(
             "no_alerts",
@@ -74,6 +82,22 @@ def judge_safeguards(config: Config) -> Iterator[Finding]:
             "nobody hears when backups, mail or payments fail",
             "set alerts.mail_to or alerts.chat_url",
         )
+
+
+def replica_directories(config: Config) -> dict[str, Path]:
+    """Return the replicas that are directories of this machine, by setting."""
+    urls = {"replica.url": config.replica.url, "vault_replica.url": config.vault_replica.url}
+    return {key: Path(url) for key, url in urls.items() if url and url.startswith("/")}
+
+
+def _replicas_beside_data(config: Config) -> dict[str, Path]:
+    replicas = replica_directories(config).items()
+    return {key: path for key, path in replicas if _device(path) == _device(config.data.directory)}
+
+
+def _device(path: Path) -> int:
+    """Return the file system on which a directory is, or would be created."""
+    return next(filter(os.path.exists, (path, *path.parents))).stat().st_dev
 
 
 def _check_http(config: Config) -> Iterator[Finding]:
@@ -348,8 +372,11 @@ def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Findin
     if config.clustered or not (data_directory / "log.db").is_file():
         return
     remedy = "run veltrix backup each night, as deploy/systemd/veltrix-backup.timer does"
-    replica_risk = config.replica.url and "the replica is the only current copy, and deletions reach it too"
-    consequence = replica_risk or "if the disk fails, all registrations are lost"
+    has_replica_elsewhere = config.replica.url and not _replicas_beside_data(config)
+    replica_risk = (
+        has_replica_elsewhere and "the replica is the only current copy, and deletions reach it too"
+    )
+    consequence: str = replica_risk or "if the disk fails, all registrations are lost"
     try:
         age_s = (time.time() if now_s is None else now_s) - (data_directory / LATEST_BACKUP).stat().st_mtime
         latest = Path((data_directory / LATEST_BACKUP).read_text("utf-8").strip())
@@ -362,7 +389,7 @@ def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Findin
         days = f"{age_s / 86_400:.0f} days old"
         consequence = replica_risk or "what came since is lost if the disk fails"
         yield danger("no_backup", "the latest backup", days, consequence, remedy)
-    elif latest.stat().st_dev == data_directory.stat().st_dev and not config.replica.url:
+    elif _device(latest) == _device(data_directory) and not has_replica_elsewhere:
         yield advice(
             "backup_beside_data",
             "the latest backup",

@@ -66,9 +66,11 @@ def _check_replica_status(config: Config) -> CheckResult:
 async def _examine(config: Config, storage: Checks) -> list[CheckResult]:
     if is_trial(config):
         return await run_checks(storage)
-    return await run_checks(
-        {**storage, ProblemKind.MAIL: partial(_check_mail, config), **public_address_checks(config)}
-    )
+    results = await run_checks({**storage, **public_address_checks(config)})
+    if not config.alerts.probe_public_url:
+        remedy = f"open {config.http.url()} on another machine"
+        results.append(skipped(ProblemKind.PUBLIC_ADDRESS, "alerts.probe_public_url is false", remedy))
+    return results
 
 
 async def run_checks(checks: Checks) -> list[CheckResult]:
@@ -83,6 +85,10 @@ async def run_checks(checks: Checks) -> list[CheckResult]:
         if not failures and kind in _PASSED:
             results.append(ok(kind, _PASSED[kind]))
     return results
+
+
+async def examine_mail(config: Config) -> list[CheckResult]:
+    return [] if is_trial(config) else await run_checks({ProblemKind.MAIL: partial(_check_mail, config)})
 
 
 async def _check_mail(config: Config) -> AsyncIterator[Diagnosis]:

@@ -290,6 +290,7 @@ def _steps(pause_sales: bool) -> list[RestoreStep]:
 async def _mark_complete(data: DataDirectory) -> None:
     await (await MembersFile.open(data.path / "members.db")).close()  # creates the file if it was lost
     stamp_all(data.path)
+    data.note_version()
     data.marker.unlink(missing_ok=True)
 
 

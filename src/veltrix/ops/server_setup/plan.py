@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import pwd
-import shlex
 import shutil
 import subprocess
 import sys
@@ -13,17 +12,22 @@ from contextlib import closing
 from functools import partial
 from hashlib import md5
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 from urllib.parse import urlsplit
 
-from veltrix.adapters.sqlite.durable_files import write_durably
+from veltrix import __version__
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.problems.storage import LATEST_BACKUP
 from veltrix.app.replica.setup import refuse_empty_machine, replica_of
 from veltrix.config import Config, load
-from veltrix.config.model import SYSTEM_FILE
+from veltrix.config.model import SETTINGS, SYSTEM_FILE
+from veltrix.config.sources import format_value
+from veltrix.ops.preflight.configuration import replica_directories
+from veltrix.ops.server_setup.files import EXAMPLE_DOMAIN, EXAMPLE_UPSTREAM, file_steps, write_file
 from veltrix.ops.server_setup.litestream import RELEASE, install_litestream
-from veltrix.ops.server_setup.settings import SettingsChange
+from veltrix.ops.server_setup.settings import DATA_DIRECTORY, SettingsChange
+from veltrix.ops.server_setup.steps import Step, command, run_command
+from veltrix.ops.server_setup.update import BACKUPS, back_up_before_update, needs_update
 from veltrix.ports.errors import Unavailable
 
 PROGRAM: Final = Path("/opt/veltrix/bin/veltrix")
@@ -33,13 +37,6 @@ PACKAGES: Final = ("caddy", "rsync", "fonts-noto-core", "fonts-noto-cjk")
 _BIN: Final = Path("/usr/local/bin")
 _UNITS: Final = Path("/etc/systemd/system")
 _CADDYFILE: Final = Path("/etc/caddy/Caddyfile")
-
-
-class Step(NamedTuple):
-    """A setup step. Without an action, it is an instruction for the operator. Actions raise `PortError`."""
-
-    description: str
-    action: Callable[[], object] | None = None
 
 
 def require_supported_machine() -> None:
@@ -54,82 +51,107 @@ def require_supported_machine() -> None:
 
 
 def plan(
-    settings: SettingsChange, ask_password: Callable[[str], str], save_key: Callable[[], None]
+    settings: SettingsChange,
+    ask_password: Callable[[str, bool], str],
+    save_key: Callable[[], None],
+    *,
+    has_domain: bool,
 ) -> Iterator[Step]:
+    """Yield the steps. Without a domain, Caddy is neither installed nor started: another proxy may be in use.
+
+    `ask_password` gets the section and whether a password is stored, and returns "" to keep that.
+    """
     config = settings.config
+    data = DataDirectory.of(config)
+    if has_domain and (missing := [name for name in PACKAGES if "ok installed" not in _package_status(name)]):
+        yield command("apt-get install --yes -o Dpkg::Options::=--force-confold", *missing)
     yield from _system_steps(settings)
-    for section, path in settings.passwords.items():
-        if not path.exists():
-            yield Step(
-                f"Ask for {section}.password, and write {path}",
-                partial(_write_password, path, partial(ask_password, section)),
-            )
-    if settings.added:
-        yield Step(
-            f"Add to {SYSTEM_FILE}: {', '.join(settings.added)}",
-            partial(_write, SYSTEM_FILE, settings.text, _USER),
-        )
-    for key in settings.ignored_keys:
-        yield Step(f"{key} keeps its value. To change it, edit {SYSTEM_FILE}")
-    yield from _proxy_steps(config)
+    yield from _settings_steps(settings, ask_password)
+    has_caddy = has_domain or (config.http.public_url and _CADDYFILE.exists())
+    if has_caddy:
+        yield from _caddy_files(config)
+    yield from _unit_files(config)
+    yield command("systemctl daemon-reload")
+    if needs_update(data):
+        yield command("systemctl stop veltrix")
+        yield Step(f"Back up the data before {__version__} converts it", partial(back_up_before_update, data))
     if config.replica.url:
         if not shutil.which("litestream"):
             yield Step(f"Download Litestream {RELEASE}", partial(install_litestream, _BIN / "litestream"))
-        if not DataDirectory.of(config).is_key_saved():
+        if not data.is_key_saved():
             yield Step("Check that the replica need not be restored first", _refuse_empty_machine)
             yield Step("Show the master key, for you to save", save_key)
-    yield _command("systemctl daemon-reload")
-    yield _command("systemctl enable --now veltrix-backup.timer")
-    yield _command("systemctl enable veltrix")
-    # Restart if the configuration is newer than the running service's lock file.
-    is_current = not settings.added and not _is_newer(SYSTEM_FILE, config.data.directory / "lock")
-    yield _command(f"systemctl {'start' if is_current else 'restart'} veltrix")
-    if not (config.data.directory / LATEST_BACKUP).exists():
-        yield _command("systemctl start veltrix-backup")
+    yield Step("Start Veltrix, or restart it after a change", partial(_start, data))
+    yield command("systemctl enable --now veltrix veltrix-backup.timer")
+    if has_caddy:
+        yield command("systemctl", "reload-or-restart" if has_domain else "try-reload-or-restart", "caddy")
+    if not (data.path / LATEST_BACKUP).exists():
+        yield command("systemctl start veltrix-backup")
 
 
 def _system_steps(settings: SettingsChange) -> Iterator[Step]:
     config = settings.config
-    if missing := [name for name in PACKAGES if "ok installed" not in _package_status(name)]:
-        yield _command("apt-get install --yes -o Dpkg::Options::=--force-confold", *missing)
     if all(user.pw_name != _USER for user in pwd.getpwall()):
-        yield _command("useradd --system --shell /usr/sbin/nologin --home-dir /var/lib/veltrix", _USER)
+        yield command("useradd --system --shell /usr/sbin/nologin --home-dir", DATA_DIRECTORY, _USER)
     if not os.path.lexists(_BIN / PROGRAM.name):
-        yield _command("ln -s", PROGRAM, _BIN)
-    replica_paths = [
-        Path(url) for url in (config.replica.url, config.vault_replica.url) if url and url.startswith("/")
-    ]
+        yield command("ln -s", PROGRAM, _BIN)
     # Create only newly configured replica directories: the others may be on a disk that is not mounted.
-    new_replica_paths = [path for path in replica_paths if path in map(Path, settings.added.values())]
-    for directory in (config.data.directory, Path("/var/backups/veltrix"), *new_replica_paths):
+    new_replicas = [path for key, path in replica_directories(config).items() if key in settings.changed]
+    for directory in (config.data.directory, BACKUPS, *new_replicas):
         if not directory.exists() or (directory.owner() != _USER and not any(directory.iterdir())):
-            yield _command(f"install -d -o {_USER} -g {_USER} -m 700", directory)
+            yield command(f"install -d -o {_USER} -g {_USER} -m 700", directory)
+
+
+def _settings_steps(settings: SettingsChange, ask_password: Callable[[str, bool], str]) -> Iterator[Step]:
+    def write_password(section: str, path: Path) -> None:
+        if password := ask_password(section, path.exists()):
+            write_file(path, f"{password}\n", _USER)
+
+    for section, path in settings.passwords.items():
+        yield Step(f"Ask for {section}.password, and write {path}", partial(write_password, section, path))
+    if lines := [f"{key} = {format_value(value, SETTINGS[key])}" for key, value in settings.changed.items()]:
+        yield Step(
+            "\n      ".join([f"Set in {SYSTEM_FILE}:", *lines]),
+            partial(write_file, SYSTEM_FILE, settings.text, _USER),
+        )
+
+
+def _unit_files(config: Config) -> Iterator[Step]:
     for unit in ("veltrix.service", "veltrix-backup.service", "veltrix-backup.timer"):
-        yield from _new_file(_UNITS / unit, (_SHARED / "systemd" / unit).read_text("utf-8"))
-    if writable_paths := " ".join(
-        f'"-{path}"' for path in (config.data.directory, *replica_paths) if path != Path("/var/lib/veltrix")
-    ):
+        yield from file_steps(_UNITS / unit, (_SHARED / "systemd" / unit).read_text("utf-8"))
+    directories = (config.data.directory, *replica_directories(config).values())
+    if writable_paths := " ".join(f'"-{path}"' for path in directories if path != DATA_DIRECTORY):
         for unit in ("veltrix", "veltrix-backup"):
-            yield from _new_file(
+            yield from file_steps(
                 _UNITS / f"{unit}.service.d/directories.conf", f"[Service]\nReadWritePaths={writable_paths}\n"
             )
 
 
-def _proxy_steps(config: Config) -> Iterator[Step]:
-    """Yield the steps that configure Caddy. A Caddyfile that the operator has edited is never replaced."""
-    domain = urlsplit(config.http.url()).netloc
-    text = (_SHARED / "proxies/Caddyfile").read_text("utf-8").replace("tickets.example.org", domain)
-    text = text.replace("127.0.0.1:8080", urlsplit(config.http.local_url()).netloc)
+def _caddy_files(config: Config) -> Iterator[Step]:
+    text = (_SHARED / "proxies/Caddyfile").read_text("utf-8")
+    text = text.replace(EXAMPLE_DOMAIN, urlsplit(config.http.url()).netloc)
+    text = text.replace(EXAMPLE_UPSTREAM, urlsplit(config.http.local_url()).netloc)
     content = _CADDYFILE.read_bytes() if _CADDYFILE.exists() else b""
     # dpkg lists the checksum of the package's default Caddyfile, which is safe to replace.
-    if not content or md5(content, usedforsecurity=False).hexdigest() in _package_status("caddy"):
-        yield Step(f"Write {_CADDYFILE} for {domain}", partial(_write, _CADDYFILE, text))
-    elif content != text.encode():
-        if domain.encode() not in content:
-            yield from _new_file(proposal := _CADDYFILE.with_suffix(".veltrix"), text)
-            yield Step(f"{_CADDYFILE} is yours. Merge {proposal} into it, and run: systemctl reload caddy")
-        return
-    yield _command("systemctl reload-or-restart caddy")
+    is_default = not content or md5(content, usedforsecurity=False).hexdigest() in _package_status("caddy")
+    yield from file_steps(_CADDYFILE, text, overwrite=is_default)
+    yield from file_steps(
+        _UNITS / "caddy.service.d/veltrix.conf", "[Service]\nRestart=on-failure\nRestartSec=3\n"
+    )
+
+
+def _start(data: DataDirectory) -> None:
+    """Start the service, or restart it if the program, a setting or the unit is newer than its last start."""
+    lock = data.path / "lock"
+    files = (
+        PROGRAM,
+        SYSTEM_FILE,
+        *SYSTEM_FILE.parent.glob("*-password"),
+        _UNITS / "veltrix.service",
+        *_UNITS.glob("veltrix.service.d/*.conf"),
+    )
+    is_outdated = lock.exists() and any(file.stat().st_mtime > lock.stat().st_mtime for file in files)
+    run_command(["systemctl", "restart" if is_outdated else "start", "veltrix"])
 
 
 def _refuse_empty_machine() -> None:
@@ -139,40 +161,7 @@ def _refuse_empty_machine() -> None:
         refuse_empty_machine(DataDirectory.of(config), replica)
 
 
-def _is_newer(path: Path, other: Path) -> bool:
-    return other.exists() and path.stat().st_mtime > other.stat().st_mtime
-
-
-def _new_file(path: Path, text: str) -> Iterator[Step]:
-    if not path.exists():
-        yield Step(f"Write {path}", partial(_write, path, text))
-
-
-def _write_password(path: Path, ask: Callable[[], str]) -> None:
-    _write(path, f"{ask()}\n", _USER)
-
-
-def _write(path: Path, text: str, group: str = "") -> None:
-    """Write a file that is readable by its owner and `group`, or by everybody if no group is given."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    write_durably(path.resolve(), text.encode())
-    shutil.chown(path, group=group or "root")
-    path.chmod(0o640 if group else 0o644)
-
-
-def _command(words: str, *arguments: str | Path) -> Step:
-    command = [*words.split(), *map(str, arguments)]
-
-    def run() -> None:
-        if subprocess.run(command, stdin=subprocess.DEVNULL, check=False).returncode:  # noqa: S603 - our own arguments
-            raise Unavailable(
-                f"`{shlex.join(command)}` failed; remove the cause, and run veltrix setup again"
-            )
-
-    return Step(f"Run {shlex.join(command)}", run)
-
-
 def _package_status(name: str) -> str:
     """Return the output of `dpkg --status`, which includes the checksums of configuration files."""
-    command = ["dpkg", "--status", name]
-    return subprocess.run(command, capture_output=True, text=True, check=False).stdout  # noqa: S603 - our own arguments
+    line = ["dpkg", "--status", name]
+    return subprocess.run(line, capture_output=True, text=True, check=False).stdout  # noqa: S603 - our own arguments

@@ -1,74 +1,110 @@
-"""Adds missing settings to a server's configuration file, without changing existing ones."""
+"""Applies the options of `veltrix setup` to the configuration file. Other values and comments stay."""
 
 from __future__ import annotations
 
-import json
 import os
-import re
-import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import urlsplit
+
+import tomlkit
 
 from veltrix.config import Config, load
 from veltrix.config.loading import read_sections
 from veltrix.config.model import SETTINGS
 from veltrix.ports.errors import Mismatch
 
+DATA_DIRECTORY: Final = Path("/var/lib/veltrix")
 _HEADING: Final = (
     "# `veltrix config reference` lists all settings. After a change: systemctl restart veltrix\n"
 )
-_SECTIONS_WITH_LOGIN: Final = ("smtp", "replica", "vault_replica")
+_LOGINS: Final = {
+    "smtp": {"smtp.host", "smtp.username"},
+    "replica": {"replica.url", "replica.access_key_id"},
+    "vault_replica": {"vault_replica.url", "vault_replica.access_key_id"},
+}
+"""The settings to which each section's password belongs."""
 
 
 @dataclass(frozen=True, slots=True)
 class SettingsChange:
     """A planned change to the configuration file."""
 
-    added: dict[str, str]
-    ignored_keys: list[str]
-    """The requested settings that are ignored because the file has a different value."""
+    changed: dict[str, Any]
     passwords: dict[str, Path]
-    """The password files to create, by section."""
+    """The files of the passwords to ask for, by section."""
     text: str
     """The file's new content."""
     config: Config
     """The resulting configuration, with placeholders for the missing passwords."""
 
 
-def plan_settings(file: Path, domain: str, email: str, options: Mapping[str, str]) -> SettingsChange:
-    """Compute the change without writing it. Raises `ConfigError` if the result would be invalid."""
+def plan_settings(
+    file: Path, domain: str, email: str, options: Mapping[str, str], *, unattended: bool = False
+) -> SettingsChange:
+    """Compute the change without writing it. Raises `ConfigError` or `Mismatch` if it cannot work.
+
+    A stored password is asked for again if its login is given, or, when `unattended`, only if that changes.
+    """
     sections = read_sections(file) if file.exists() else {}
     existing = {
         f"{section}.{name}": value for section in sections for name, value in sections[section].items()
     }
-    requested = {"http.public_url": f"https://{domain}", **options}
-    defaults = {"data.directory": "/var/lib/veltrix", "http.trusted_proxies": "127.0.0.1/32,::1/128"}
-    values = requested | existing
-    if "smtp.host" in values and values.get("notification.channel") != "spool":
-        user = values.get("smtp.username", "")
-        sender = user if "@" in user else email
-        defaults |= {"notification.channel": "smtp", "notification.sender": sender, "alerts.mail_to": email}
-    added = {key: value for key, value in (defaults | requested).items() if key not in existing}
-    passwords = {
-        name: file.with_name(f"{name}-password")
-        for name in _SECTIONS_WITH_LOGIN
-        if _lacks_password(name, values)
-    }
-    placeholders = {f"{section}.password": "placeholder" for section in passwords}
-    overrides = {key: ("veltrix setup", value) for key, value in (added | placeholders).items()}
+    requested = _implied_settings(existing, domain, email, options) | dict(options)
+    values = existing | requested
+    own_files = {section: file.with_name(f"{section}-password") for section in _LOGINS}
+    missing = [section for section in _LOGINS if _lacks_password(section, values)]
+    placeholders = {f"{section}.password": "placeholder" for section in missing}
+    overrides = {key: ("veltrix setup", value) for key, value in (requested | placeholders).items()}
     config = load(file if sections else Path(os.devnull), overrides, environ={}).config
-    added |= {f"{section}.password_file": str(path) for section, path in passwords.items()}
-    ignored_keys = [key for key, value in requested.items() if str(values[key]).lower() != value.lower()]
-    text = file.read_text("utf-8") if file.exists() else _HEADING
-    for key, value in added.items():
-        text = _with_setting(text, key, value)
-    try:
-        tomllib.loads(text)
-    except tomllib.TOMLDecodeError:  # the operator has written a section as dotted keys or an inline table
-        raise Mismatch(f"{file} cannot be extended; add {', '.join(added)} yourself") from None
-    return SettingsChange(added, ignored_keys, passwords, text, config)
+    _refuse_to_leave_data(existing.get("data.directory"), config.data.directory)
+    requested |= {f"{section}.password_file": str(own_files[section]) for section in missing}
+    parsed = {key: SETTINGS[key].kind.from_text(text) for key, text in requested.items()}
+    changed = {key: value for key, value in parsed.items() if value != existing.get(key)}
+    passwords = {
+        section: path
+        for section, path in own_files.items()
+        if (section in missing and not path.exists())
+        or (
+            existing.get(f"{section}.password_file") == str(path)
+            and _LOGINS[section].intersection(changed if unattended else options)
+        )
+    }
+    document = tomlkit.parse(file.read_text("utf-8") if file.exists() else _HEADING)
+    for key, value in changed.items():
+        section, _, name = key.partition(".")
+        document.setdefault(section, {})[name] = value
+    return SettingsChange(changed, passwords, document.as_string(), config)
+
+
+def _implied_settings(
+    existing: Mapping[str, Any], domain: str, email: str, options: Mapping[str, str]
+) -> dict[str, str]:
+    """Return the settings that follow from the arguments, and the defaults that the file lacks."""
+    defaults = {"data.directory": str(DATA_DIRECTORY)}
+    implied = {}
+    if domain:
+        defaults["http.trusted_proxies"] = "127.0.0.1/32,::1/128"
+        url = urlsplit(existing.get("http.public_url", ""))
+        if (url.scheme, url.hostname) != ("https", domain):
+            implied["http.public_url"] = f"https://{domain}{url.path}"
+    values = {**existing, **options}
+    if (email or options) and "smtp.host" in values and values.get("notification.channel") != "spool":
+        defaults["notification.channel"] = "smtp"
+        if email:
+            implied["alerts.mail_to"] = email
+        # A sender that the operator has chosen stays. A derived sender is corrected with its source.
+        is_derived = existing.get("notification.sender") in (None, _derived_sender(existing))
+        if is_derived and (sender := _derived_sender(values | implied)):
+            implied["notification.sender"] = sender
+    return {key: value for key, value in defaults.items() if key not in existing} | implied
+
+
+def _derived_sender(values: Mapping[str, str]) -> str:
+    user = values.get("smtp.username", "")
+    return user if "@" in user else values.get("alerts.mail_to", "")
 
 
 def _lacks_password(section: str, values: Mapping[str, Any]) -> bool:
@@ -80,9 +116,6 @@ def _lacks_password(section: str, values: Mapping[str, Any]) -> bool:
     )
 
 
-def _with_setting(text: str, key: str, value: str) -> str:
-    section, _, name = key.partition(".")
-    line = f"\n{name} = {json.dumps(SETTINGS[key].kind.from_text(value), ensure_ascii=False)}"
-    if header := re.search(rf"^[ \t]*\[\s*{section}\s*\].*", text, re.MULTILINE):
-        return text[: header.end()] + line + text[header.end() :]
-    return f"{text}\n[{section}]{line}\n"
+def _refuse_to_leave_data(old: str | None, new: Path) -> None:
+    if old and Path(old, "log.db").exists() and not (new / "log.db").exists():
+        raise Mismatch(f"data.directory {new} has no data; stop Veltrix, and copy {old} there with cp -a")

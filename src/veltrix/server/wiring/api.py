@@ -38,6 +38,7 @@ from veltrix.messaging.past_attendee_operations import PastAttendeeOperations
 from veltrix.messaging.suppressions import SuppressionOperations
 from veltrix.messaging.unsent_mails import UnsentMails
 from veltrix.messaging.webhook_operations import WebhookOperations
+from veltrix.organizers.aliases import AliasChoice
 from veltrix.organizers.api_keys import ApiKeyOperations
 from veltrix.organizers.audit_log import AuditLogOperations
 from veltrix.organizers.branding import BrandingOperations
@@ -381,7 +382,13 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
         DraftOperations(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer),
         features.images,
         features.websites,
-        BrandingOperations(base.settings, base.links, base.stores.brandings, features.images),
+        BrandingOperations(
+            base.settings,
+            base.links,
+            base.stores.brandings,
+            features.images,
+            AliasChoice(base.ports, base.sign_ins.members if base.sign_ins else None),
+        ),
         LegalTextOperations(
             base.settings, base.submitter.gateway, base.stores.brandings, base.stores.legal_texts
         ),

@@ -126,6 +126,7 @@ class PublicEventListPages:
             if record.value.open and record.value.slug:
                 await self.series.store.slugs.find(organizer, record.value.slug)
         await self._websites.find(organizer)
+        await self._brandings.aliases()
         await self._organizers.latest(limits.ORGANIZERS_SCANNED_MAX)
 
     async def sites(self, organizer: str) -> Sequence[str]:
@@ -158,7 +159,7 @@ class PublicEventListPages:
             if index < limits.LISTED_PICTURES_MAX:
                 branding = await self._brandings.find(organizer, view.event.id)
             rows.append(self._event_card(request, view, branding))
-        feed_url = f"{self._settings.current.base_url}/e/{organizer}/calendar.ics"
+        feed_url = f"{self._settings.current.base_url}/e/{request.branding.alias or organizer}/calendar.ics"
         response = self._pages.page(
             request,
             "event_list.html",
@@ -182,7 +183,7 @@ class PublicEventListPages:
         schedule = describe_days(event.spec.days, event.spec.time_zone, fmt)
         return ListedEvent(
             starts=event.spec.starts_local,
-            url=f"/e/{event.organizer}/{event.spec.slug}",
+            url=f"/e/{branding.alias or event.organizer}/{event.spec.slug}",
             title=page_view.title,
             when=postponed_text(fmt.language)
             if event.spec.postponed_ms
@@ -229,8 +230,8 @@ class PublicEventListPages:
             if await self._series_rows(request, organizer) or any(
                 not view.event.spec.has_ended(now_ms) for view in await self._listed_events(organizer)
             ):
-                name = (await self._brandings.find(organizer, "")).name
-                organizers.append((organizer, name or organizer))
+                branding = await self._brandings.find(organizer)
+                organizers.append((branding.alias or organizer, branding.name or organizer))
             await asyncio.sleep(0)  # an adapter may never suspend
         return RenderedPage(self._pages.page(request, "start.html", version=version, organizers=organizers))
 
@@ -325,7 +326,7 @@ class PublicEventListPages:
             if upcoming and record.value.open and record.id not in unlisted:
                 title = Text(**template_title(record.value.template)).best(language)
                 starts = min(occurrence.starts for occurrence in upcoming)
-                path = series_path(organizer, record.id, record.value.slug)
+                path = series_path(request.branding.alias or organizer, record.id, record.value.slug)
                 rows.append(SeriesListRow(record.id, path, title, len(upcoming), starts))
         return rows
 

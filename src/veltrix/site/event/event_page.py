@@ -205,7 +205,7 @@ class EventPages:
         notice = self._reservations.notice(request.last_order, event, query.get("code", "")[:CODE_MAX_CHARS])
         if notice is None:
             return HttpResponse(204, b"")
-        path = f"/e/{event.organizer}/{event.spec.slug}"
+        path = f"/e/{request.branding.alias or event.organizer}/{event.spec.slug}"
         return self._pages.page(request, "reservation.html", reservation=notice, path=path)
 
     @Operation(
@@ -613,7 +613,9 @@ class EventPages:
     ) -> dict[str, Any]:
         """Template variables that do not depend on the selection."""
         public_path = (
-            f"/e/{event.organizer}/{event.spec.slug}" if "slug" in request.params else f"/e/{event.id}"
+            f"/e/{request.branding.alias or event.organizer}/{event.spec.slug}"
+            if "slug" in request.params
+            else f"/e/{event.id}"
         )
         if is_framed(request):
             public_path = EMBED_PATH_PREFIX + event.id

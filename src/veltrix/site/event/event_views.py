@@ -101,7 +101,7 @@ class EventViews:
         details = await self._details.offered(view.event.organizer)
         request.invoice_form_settings = None if details is None else details.buyer_form
         request.course = course
-        request.series_path = await self._lists.series.path_of(view.event)
+        request.series_path = await self._lists.series.path_of(view.event, request.branding.alias)
         request.remaining_dates = await self._lists.series.remaining_if_too_few(view.event)
         terms = view.event.spec.payment
         if terms is not None and terms.online is not None:

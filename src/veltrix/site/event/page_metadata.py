@@ -49,7 +49,7 @@ class EventHead(NamedTuple):
 def event_head(
     event: Event, page_view: EventPageView, language: str, branding: Branding, links: Links
 ) -> EventHead:
-    data = _json_ld(event, page_view, language, links.named_page(event))
+    data = _json_ld(event, page_view, language, links.named_page(event, branding.alias))
     return _head(event, data, language, branding, links)
 
 
@@ -61,7 +61,10 @@ def series_head(
     links: Links,
 ) -> EventHead:
     """Return the metadata of a series page. Title, description and image come from the first occurrence."""
-    events = [_json_ld(event, view, language, links.named_page(event)) for event, view in occurrences]
+    events = [
+        _json_ld(event, view, language, links.named_page(event, branding.alias))
+        for event, view in occurrences
+    ]
     data = {"@type": "EventSeries", "url": url, "subEvent": events}
     data |= {name: events[0][name] for name in ("name", "startDate", "location") if name in events[0]}
     return _head(occurrences[0][0], data, language, branding, links)

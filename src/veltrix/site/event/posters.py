@@ -118,11 +118,12 @@ class PosterOperations:
         if query.get("dates", "all") != "all":
             raise invalid_query("dates", "wrong_value", expected="all")
         event = (await load_own_event(self._event_cache, request)).event
-        url = (await self._short_links.for_event(event.id)).url or self._links.named_page(event)
+        alias = (await self._brandings.find(event.organizer)).alias
+        url = (await self._short_links.for_event(event.id)).url or self._links.named_page(event, alias)
         upcoming_days: list[date] = []
         if "dates" in query and event.spec.series:
             series = (await self._series.find(event.organizer, event.spec.series.id)).value
-            url = self._links.file(series_path(event.organizer, event.spec.series.id, series.slug))
+            url = self._links.file(series_path(alias or event.organizer, event.spec.series.id, series.slug))
             upcoming = public_occurrences(series, self._ports.clock.now_ms())
             upcoming_days = sorted(
                 {

@@ -135,9 +135,9 @@ class SeriesPages:
             if series.only_together
             else None
         )
-        page_path = series_path(organizer, series_id, series.slug)
+        page_path = series_path(request.branding.alias or organizer, series_id, series.slug)
         url = self._links.file(page_path)
-        feed_url = self._links.file(f"/e/{organizer}/{series_id}/calendar.ics")
+        feed_url = self._links.file(f"/e/{request.branding.alias or organizer}/{series_id}/calendar.ics")
         course_state = await self._course_state(series, course)
         next_rows = [
             self._occurrence_view(request, event_state, course_state)
@@ -240,12 +240,14 @@ class SeriesPages:
             raise Problem("unknown_event")
         return view
 
-    async def path_of(self, event: Event) -> str:
+    async def path_of(self, event: Event, alias: str) -> str:
         """The public page of the event's series; empty if it has none."""
         if event.spec.series is None:
             return ""
         series = await self.store.get_cached(event.organizer, event.spec.series.id)
-        return "" if series is None else series_path(event.organizer, event.spec.series.id, series.slug)
+        return (
+            "" if series is None else series_path(alias or event.organizer, event.spec.series.id, series.slug)
+        )
 
     async def replaces_event_page(self, event: Event, *, has_choices: bool) -> bool:
         """Return whether the event's slug URL should redirect to the series page.

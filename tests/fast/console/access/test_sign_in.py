@@ -45,6 +45,17 @@ async def test_first_owner_can_adopt_an_existing_organizer():
         assert "The old event" in await browser.send({"existing": "acme", "organizer": "", "name": "Ada"})
 
 
+@pytest.mark.parametrize("organizer", ["veltrix-doctor", "veltrix-canary"])
+async def test_first_owner_cannot_join_the_organizer_of_the_doctor(organizer):
+    async with running_console() as (platform, sign_ins, _):
+        platform.organizer = platform.client(await platform.new_key("write", organizer=organizer))
+        await platform.open_event()
+        browser = Browser(platform.client())
+        assert organizer not in await browser.open(f"/console/sign-in/{await sign_ins.create_link('')}")
+        assert "aria-invalid" in await browser.send({"organizer": organizer, "name": "Ada"})
+        assert not await sign_ins.members.has_any()
+
+
 async def test_opening_a_link_signs_nobody_in():
     """Mail scanners open links: only the button signs in, and only once."""
     async with running_console() as (platform, sign_ins, sign_in):

@@ -88,16 +88,25 @@ def test_single_machine_deployment_gets_only_advice():
     assert {finding.level for finding in findings} == {"advice"}
 
 
-@pytest.mark.parametrize("has_replica", [False, True])
-def test_missing_backup_warns_of_total_loss_only_without_a_replica(tmp_path, has_replica):
-    (tmp_path / "data").mkdir()
-    (tmp_path / "data/log.db").touch()
-    environ = {"HOME": str(tmp_path), "VELTRIX_DATA_DIRECTORY": str(tmp_path / "data")}
-    if has_replica:
-        environ["VELTRIX_REPLICA_URL"] = str(tmp_path / "replica")
-    (finding,) = judge_backups(load(environ=environ).config)
+@pytest.mark.parametrize("replica", [None, "same disk", "other disk"])
+def test_only_a_replica_on_another_disk_ends_the_warnings_of_total_loss(tmp_path, replica):
+    data = tmp_path / "data"
+    data.mkdir()
+    (data / "log.db").touch()
+    environ = {"HOME": str(tmp_path), "VELTRIX_DATA_DIRECTORY": str(data)}
+    is_safe = replica == "other disk"
+    if replica:  # /dev is always a file system of its own
+        environ["VELTRIX_REPLICA_URL"] = "/dev/replica" if is_safe else str(tmp_path / "replica")
+    config = load(environ=environ).config
+    (finding,) = judge_backups(config)
     assert finding.level == "danger"
-    assert ("are lost" in finding.why) == (not has_replica)
+    assert ("are lost" in finding.why) == (not is_safe)
+
+    (data / "backed-up").write_text(str(tmp_path))
+    assert codes(judge_backups(config, data.stat().st_mtime)) == (
+        set() if is_safe else {"backup_beside_data"}
+    )
+    assert ("replica_beside_data" in codes(judge_configuration(config))) == (replica == "same disk")
 
 
 def test_loopback_connections_need_no_tls_or_login():

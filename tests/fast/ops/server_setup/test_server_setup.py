@@ -20,35 +20,73 @@ DOMAIN_AND_EMAIL = "tickets.example.org", "you@example.org"
 SMTP_SETTINGS = {"smtp.host": "mail.example.org", "smtp.username": "tickets@example.org", "smtp.port": "2525"}
 
 
-def test_planning_settings_is_idempotent_and_keeps_existing_lines(tmp_path):
-    file = tmp_path / "veltrix.toml"
-    own_lines = ["[http] # ours", 'public_url = "https://example.org"', "port = 9000"]
-    file.write_text("\n".join(own_lines))
-
-    change = plan_settings(file, *DOMAIN_AND_EMAIL, SMTP_SETTINGS)
+def set_up(file, *arguments):
+    """Apply the planned settings, and return the resulting configuration."""
+    change = plan_settings(file, *arguments)
     file.write_text(change.text)
-    change.passwords["smtp"].write_text("secret\n")
+    for path in change.passwords.values():
+        path.write_text("secret\n")
+    return load(file, environ={}).config
 
-    config = load(file, environ={}).config
-    assert set(own_lines) < set(change.text.splitlines())
-    assert change.ignored_keys == ["http.public_url"]
+
+@pytest.mark.parametrize(
+    "own_text", ["[http] # ours\nport = 9000", "# ours\nhttp.port = 9000", "http = {port = 9000} # ours"]
+)
+def test_planning_settings_is_idempotent_and_keeps_other_values_and_comments(tmp_path, own_text):
+    file = tmp_path / "veltrix.toml"
+    file.write_text(own_text)
+
+    config = set_up(file, *DOMAIN_AND_EMAIL, SMTP_SETTINGS)
+
+    assert "# ours" in file.read_text()
+    assert (config.http.port, config.smtp.port) == (9000, 2525)
     assert config.http.trusted_proxies == ("127.0.0.1/32", "::1/128")
-    assert config.smtp.port == 2525
     assert config.smtp.password.reveal() == "secret"
     assert config.alerts.mail_to == DOMAIN_AND_EMAIL[1]
-    assert plan_settings(file, *DOMAIN_AND_EMAIL, SMTP_SETTINGS).text == change.text
+    for arguments in ((*DOMAIN_AND_EMAIL, SMTP_SETTINGS), ("", "", {})):
+        assert plan_settings(file, *arguments).changed == {}
+
+
+@pytest.mark.parametrize("user", ["tikets", "tikets@example.org"])
+def test_corrected_setup_equals_one_without_mistakes(tmp_path, user):
+    mistakes = {"smtp.host": "mial.example.org", "smtp.username": user, "smtp.port": "25"}
+    set_up(tmp_path / "corrected.toml", "tikets.example.org", "yuo@example.org", mistakes)
+    for name in ("corrected.toml", "right.toml"):
+        set_up(tmp_path / name, *DOMAIN_AND_EMAIL, SMTP_SETTINGS)
+    assert (tmp_path / "corrected.toml").read_text() == (tmp_path / "right.toml").read_text()
+
+
+def test_chosen_sender_and_path_of_the_public_address_stay(tmp_path):
+    file = tmp_path / "veltrix.toml"
+    chosen = {"notification.sender": "Club <club@example.org>", "http.public_url": "https://example.org/shop"}
+    set_up(file, *DOMAIN_AND_EMAIL, SMTP_SETTINGS | chosen)
+    change = plan_settings(file, "example.org", "new@example.org", SMTP_SETTINGS)
+    assert change.changed == {"alerts.mail_to": "new@example.org"}
+
+
+@pytest.mark.parametrize(
+    ("options", "unattended", "sections"),
+    [
+        ({}, False, []),
+        (SMTP_SETTINGS, False, ["smtp"]),
+        (SMTP_SETTINGS, True, []),
+        ({"smtp.username": "other"}, True, ["smtp"]),
+    ],
+)
+def test_password_is_asked_for_again_with_its_login(tmp_path, options, unattended, sections):
+    file = tmp_path / "veltrix.toml"
+    set_up(file, *DOMAIN_AND_EMAIL, SMTP_SETTINGS)
+    assert list(plan_settings(file, "", "", options, unattended=unattended).passwords) == sections
 
 
 def test_settings_that_cannot_work_are_refused_before_anything_is_written(tmp_path):
-    """An S3 replica needs credentials, and `public_url` cannot be added to a table written with dotted
-    keys.
-    """
     file = tmp_path / "veltrix.toml"
     with pytest.raises(ConfigError, match="access_key_id"):
         plan_settings(file, *DOMAIN_AND_EMAIL, {"replica.url": "s3://bucket/tickets"})
-    file.write_text("http.port = 9000")
-    with pytest.raises(Mismatch, match="public_url"):
-        plan_settings(file, *DOMAIN_AND_EMAIL, {})
+    set_up(file, *DOMAIN_AND_EMAIL, {"data.directory": str(tmp_path)})
+    (tmp_path / "log.db").touch()
+    with pytest.raises(Mismatch, match="has no data"):
+        plan_settings(file, "", "", {"data.directory": str(tmp_path / "empty")})
 
 
 def test_litestream_is_installed_only_with_the_pinned_checksum(tmp_path, monkeypatch):

@@ -5,12 +5,12 @@ import re
 from tests.support.docs import pages
 
 
-def commands(name, new, chapter=""):
-    """Return a page's `sh server` blocks, from `chapter` on, with `NEW` set to the package `new`."""
+def commands(name, chapter=""):
+    """Return a page's `sh server` blocks, from `chapter` on, without the example value of `NEW`."""
     text = pages.read(pages.DOCS / name)
     text = text[text.index(f"\n## {chapter}") :] if chapter else text
     return [
-        re.sub(r"^NEW=.*$", f"NEW={new}", block.text, flags=re.MULTILINE)
+        re.sub(r"^NEW=.*$", "", block.text, flags=re.MULTILINE)
         for block in pages.blocks(text)
         if block.info == ("sh", "server")
     ]

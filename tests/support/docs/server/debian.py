@@ -1,4 +1,4 @@
-"""Runs commands on a new Debian: real packages, and a real systemd that systemd-nspawn starts."""
+"""Installs a new Debian with real packages, for systemd-nspawn to boot."""
 
 import os
 import shutil
@@ -16,16 +16,6 @@ HOST_FILES = (
     "etc/ssl/certs/ca-certificates.crt",
     "etc/pip.conf",
 )  # use the host's package sources
-COMMANDS_UNIT = """
-[Service]
-Type=oneshot
-Environment=HOME=/root PIP_NO_INDEX=1 PIP_NO_DEPS=1 PIP_ROOT_USER_ACTION=ignore
-ExecStart=/bin/sh -c 'bash -eux commands.sh > said 2>&1 || { journalctl -b -n 60 >> said; systemctl exit 1; }'
-ExecStart=systemctl exit 0
-WorkingDirectory=/root
-[Install]
-WantedBy=multi-user.target
-"""
 
 
 @contextmanager
@@ -58,22 +48,6 @@ def install(system: Path, commands: str) -> None:
     environment.append(f"PIP_CERT=/{HOST_FILES[0]}")
     unshare = ["unshare", "--mount", "--pid", "--fork", "--kill-child", f"--mount-proc={system}/proc"]
     run(*unshare, "chroot", str(system), "env", "-i", *environment, "bash", "-eux", "/root/install.sh")
-
-
-def start(system: Path, commands: str) -> str:
-    """Boot the system without a network, run the commands, and return their output."""
-    (system / "root" / "commands.sh").write_text(commands)
-    units = system / "etc" / "systemd" / "system"
-    (units / "typed.service").write_text(COMMANDS_UNIT)
-    (units / "multi-user.target.wants" / "typed.service").symlink_to("../typed.service")
-    isolation = ["--private-network", "--resolv-conf=off", "--register=no", "--keep-unit", "--console=pipe"]
-    command = ["systemd-nspawn", "--quiet", f"--directory={system}", *isolation, "--boot"]
-    result = subprocess.run(
-        command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False, errors="replace"
-    )
-    output = (system / "root" / "said").read_text() if (system / "root" / "said").exists() else ""
-    assert result.returncode == 0, output + result.stdout[-4000:] + result.stderr
-    return output
 
 
 def run(*command: str) -> None:

@@ -8,7 +8,7 @@ from aiosmtpd.smtp import AuthResult, LoginPassword
 
 def login(server, session, envelope, mechanism, credentials):
     """Accept only the test's username and password."""
-    return AuthResult(success=credentials == LoginPassword(b"me", b"s3cret"))
+    return AuthResult(success=credentials == LoginPassword(b"me", b"s3cret"), handled=False)
 
 
 class Mailbox:
