@@ -47,6 +47,8 @@ EXPECTED_RESTORE_CHANGES = [
     ExpectedChange(SALES_PAUSED, EVENTS, r"(items\[\]\.)?status", before="open", today="closed"),
     ExpectedChange(SALES_PAUSED, EVENTS, r"(items\[\]\.)?(version|changed_at)"),
     ExpectedChange(SALES_PAUSED, r".*/other-dates\?.*", r"items\[\]", today=None),
+    ExpectedChange(SALES_PAUSED, r".*/reschedule-impact", r"event\.status", before="open", today="closed"),
+    ExpectedChange(SALES_PAUSED, r".*/reschedule-impact", r"event\.(version|changed_at)"),
     ExpectedChange("organizers check what a restore may have lost", r".*/restore-tasks"),
     ExpectedChange(
         "open refunds may have been sent", field=r"items\[\]\.unconfirmed", before=False, today=True
