@@ -89,6 +89,7 @@ class Since:
     CATEGORY_LISTS: Final = 14  # messages and bulk actions can select several ticket types
     REBOOKING_KEEPS_HOLDERS: Final = 14  # a transferred seat of a group ticket stays transferred
     COMPARED_DATA: Final = 14  # a change of personal data says whether the person would notice it
+    NOTE_CHANGES: Final = 14
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {

@@ -2,7 +2,7 @@
 
 An endpoint receives these webhooks only if it subscribes to them by name. Most are derived from a fact, and
 one fact can cause several. Series, disputes and invitations are stored outside the log, so
-`messaging/record_webhooks.py` reports their changes instead. The payload types are part of the public API.
+`records/record_webhooks.py` reports their changes instead. The payload types are part of the public API.
 """
 
 from __future__ import annotations
@@ -66,6 +66,8 @@ class ChangeKind(StrEnum):
     """An invitation was declined, or its registration was cancelled or released; `data` has `invitation`."""
     INVITATION_REOPENED = "invitation.reopened"
     """An invitation is unanswered again, such as after its hold expired; `data` has `invitation`."""
+    NOTE_CHANGED = "note.changed"
+    """A registration's note or tags changed; `subject` is the registration's id."""
     TASKS_WAITING = "tasks.waiting"
     """Tasks are new, have further cases, or are near their deadline; `data` has `tasks`."""
 

@@ -22,11 +22,11 @@ from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.jobs.runner import JobKind, JobRunner
 from veltrix.jobs.stalls import DOCUMENT_KINDS, WorkKind
-from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.people_search import GuestList
 from veltrix.ports.registration import Ports
 from veltrix.records.invitations import Block, InvitationStore, Review
+from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.records.store import Record
 from veltrix.web.links import Links
 

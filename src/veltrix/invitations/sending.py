@@ -33,7 +33,6 @@ from veltrix.jobs.runner import JobContext, JobKind
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.messaging.mail_backlog import MailBacklog
-from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.messaging.suppressions import email_hashes, suppressed_categories
 from veltrix.ports.notification.admin_actions import AdminAction
 from veltrix.ports.registration import NotificationPorts
@@ -45,6 +44,7 @@ from veltrix.records.invitations import (
     companions_allowed,
     first_of_next_block,
 )
+from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.texts import texts
 from veltrix.web.links import Links
 

@@ -100,8 +100,8 @@ class ChangeListOperations:
         "pollChanges",
         "List changes",
         WEBHOOKS,
-        "The changes of events, registrations, payments, refunds, invoices, disputes and series, as the "
-        "CloudEvents of their webhooks. Store `resume_cursor` to continue later without missing a change.",
+        "The changes of events, registrations, notes, payments, refunds, invoices, disputes and series, as "
+        "the CloudEvents of their webhooks. Store `resume_cursor` to continue without missing a change.",
         scope=Scope.READ,
         filters_by_event=True,
         query=(
@@ -268,7 +268,9 @@ class ChangeListOperations:
     ) -> list[RegistrationOut]:
         """Return the registrations that changed or had data of erased people, except for deleted ones."""
         affected = {
-            (change.data.event, change.data.registration.id) for change in changes if change.data.registration
+            (change.data.event, change.data.registration.id if change.data.registration else change.subject)
+            for change in changes
+            if change.data.registration or is_id(REGISTRATION, change.subject)
         }
         for event_id, subject, is_certain in (
             await self._queries.mentions(erased_people) if erased_people else ()

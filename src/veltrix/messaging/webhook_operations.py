@@ -16,7 +16,6 @@ import msgspec
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain.identifiers import command_id
 from veltrix.encoding.change_webhooks import CHANGE_KINDS
-from veltrix.messaging.record_webhooks import required_rules_version
 from veltrix.messaging.webhook_endpoints import (
     EndpointChange,
     EndpointIn,
@@ -35,6 +34,7 @@ from veltrix.ports.notification.settings import Endpoint, WebhookFormat
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock, Entropy
 from veltrix.records.creators import Creators
+from veltrix.records.record_webhooks import required_rules_version
 from veltrix.web.headers import REPLAYED
 from veltrix.web.links import Links
 from veltrix.web.operations import WEBHOOKS, Operation

@@ -1,4 +1,4 @@
-"""Remembers which member created an API key or a webhook endpoint, which both outlast a membership."""
+"""Remembers which member added an API key, a webhook endpoint or a member, which outlast a membership."""
 
 from __future__ import annotations
 

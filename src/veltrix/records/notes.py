@@ -117,7 +117,11 @@ class NoteStore:
             at_ms = max(now_ms, previous.at_ms + 1)
             key_id = registration.box.key_id
             key = keys.get(registration.box.key_id)
-            results.append(NoteChange(registration.id, note, number, at_ms, key_id, erased=key is None))
+            results.append(
+                NoteChange(
+                    registration.id, note, number, at_ms, key_id, erased=key is None, event=registration.event
+                )
+            )
             if key is not None:
                 nonce = self._entropy.token(NONCE_BYTES)
                 content = msgspec.json.encode(note)

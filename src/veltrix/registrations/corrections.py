@@ -207,9 +207,12 @@ class CorrectionOperations:
         """Apply the changes to the decrypted data, and encrypt it again."""
         request_identity = self._registrations.build_request(request, "PATCH", "", access)
         # A body with an `id` is a whole registration that the client read, edited and sent back.
-        changes = (
-            _differences(body, (await self._registrations.view(access)).registration) if body.id else body
-        )
+        changes = body
+        if body.id:
+            shown = (await self._registrations.view(access)).registration
+            changes = _differences(body, shown)
+            if request.sent_version not in (None, shown.version):
+                _keep_withdrawals(changes, shown)
         command = await self.build_command(changes, access, request_identity)
         async with self.address_propagation.propagating(request.key, access.registration, command):
             return await self._registrations.submit(request, request_identity, access, command, body)
@@ -556,6 +559,18 @@ def _differences(body: ChangeBody, shown: RegistrationOut) -> ChangeBody:
         if (change := _changed_fields(ticket, current_tickets.get(ticket["number"], {})))
     ]
     return msgspec.convert(edited, ChangeBody)
+
+
+def _keep_withdrawals(changes: ChangeBody, shown: RegistrationOut) -> None:
+    """Remove the answers with which an outdated copy would renew a withdrawn consent."""
+    withdrawn = {consent.key for consent in shown.consents or () if consent.withdrawn_at}
+    positions = {ticket.number: position for position, ticket in enumerate(shown.seats, start=1)}
+    changes.answers = {key: answer for key, answer in changes.answers.items() if key not in withdrawn}
+    for ticket in changes.seats:
+        position = positions.get(ticket.number)
+        ticket.answers = {
+            key: answer for key, answer in ticket.answers.items() if f"{key}.{position}" not in withdrawn
+        }
 
 
 def _changed_fields(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, Any]:

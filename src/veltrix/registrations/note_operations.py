@@ -17,6 +17,7 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.system import Clock
 from veltrix.records.actors import ActorDirectory
 from veltrix.records.notes import Note, NoteChange, NoteStore, with_tags
+from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.registration_requests import check_line
@@ -59,11 +60,13 @@ class NoteOperations:
         clock: Clock,
         notes: NoteStore,
         actors: ActorDirectory,
+        webhooks: RecordWebhooks,
         registrations: RegistrationOperations,
     ) -> None:
         self._clock = clock
         self._notes = notes
         self._actors = actors
+        self._webhooks = webhooks
         self._registrations = registrations
 
     @Operation(
@@ -117,6 +120,7 @@ class NoteOperations:
             if len(tags) > limits.TAGS_MAX:
                 raise invalid_body(FieldFault("/add_tags", "too_many", {"most": limits.TAGS_MAX}))
             if (text, tags) == (current.note.text, current.note.tags):
+                await self._webhooks.queue_note(organizer, current)
                 return _note_response(current)
             now_ms = self._clock.now_ms()
             change = access.registration, current, Note(text, tags, author)
@@ -124,6 +128,7 @@ class NoteOperations:
             if saved is not None and saved.erased:
                 raise Problem("person_erased")
             if saved is not None:
+                await self._webhooks.queue_note(organizer, saved)
                 return _note_response(saved)
         raise Problem("unavailable").retry_after(1)  # every attempt lost to a concurrent change
 

@@ -29,12 +29,12 @@ from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.stalls import WorkKind
-from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.organizers.record_copies import RecordCopier
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import EventView, Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore, StoredBranding
+from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.records.store import Record
 from veltrix.schemas.recurrence import (
     LOCAL_TIME_FORMAT,

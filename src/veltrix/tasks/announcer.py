@@ -15,9 +15,9 @@ from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicTask
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter
 from veltrix.messaging.direct_mail_rendering import DirectMail
-from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.ports.access import ApiKey
 from veltrix.ports.members import Member
+from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.tasks.kinds import Notify, Task
 from veltrix.tasks.news import Sale, occupancy
 from veltrix.tasks.task_list import TaskListing

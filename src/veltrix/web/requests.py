@@ -164,6 +164,7 @@ class HttpRequest:
     - `in_process`: the console or a job sent the request.
     - `needs_strong_read`: reads must bypass caches (`consistency=strong`).
     - `is_dry_run`: set by a handler that only previews a change, to skip the audit log.
+    - `sent_version`: the read-only `version` of an object that the client sent back.
     - `retry_policy`: how a form's steps are retried during an outage.
 
     For `Idempotency.RECORD`:
@@ -212,6 +213,7 @@ class HttpRequest:
         "retry_policy",
         "scope",
         "seed",
+        "sent_version",
         "series",
         "series_path",
         "test_mode_notice",
@@ -226,6 +228,7 @@ class HttpRequest:
         self.receive = receive
         self.method: str = scope["method"]
         self.params = params
+        self.sent_version: object = None
         self.trace_id = trace_id
         self.trace = trace
         self.operation: AccessRule

@@ -155,6 +155,7 @@ class OperationBinder:
             request_type = (
                 (operation.body[0].patch_of or operation.body[0].type) if operation.body else body_type
             )
+            request.sent_version = sent.get("version")
             writable = without_read_only(sent, request_type, operation.accepts)
             return sanitize_body(decode_body(_decoder(body_type), msgspec.json.encode(writable)))
 

@@ -152,3 +152,32 @@ async def test_only_edited_read_only_fields_are_named_while_the_other_edits_appl
             [],
             "std",
         )
+
+
+@pytest.mark.parametrize("cancelled", ["order", "event"])
+async def test_only_the_organizers_metadata_can_change_after_a_cancellation(cancelled):
+    async with running_platform() as platform:
+        event = await platform.open_event(payment={"at_door": True})
+        created = (await platform.register(event)).json()
+        path = f"/v1/registrations/{created['registration']['id']}"
+        await platform.organizer.post(f"{path}/payments", json={"amount_minor": 1000})
+        await platform.organizer.post(
+            f"{path}/cancel" if cancelled == "order" else f"/v1/events/{event}/cancel"
+        )
+        await asyncio.sleep(5)
+        order, mails = (await platform.organizer.get(path)).json()["registration"], await notices_of(platform)
+        for metadata in {}, {"crm": "7"}:
+            response = await platform.organizer.patch(path, json=order | {"metadata": metadata})
+            assert response.is_success, response.text
+        changed = (await platform.organizer.get(path)).json()["registration"]
+        assert {name for name in order if changed[name] != order[name]} == {
+            "metadata",
+            "version",
+            "changed_at",
+        }
+        assert await notices_of(platform) == mails
+        renamed = await platform.organizer.patch(path, json={"contact": {"name": "Bo"}})
+        by_buyer = await platform.public.patch(
+            f"/v1/registrations/{created['link']}", json={"metadata": {"crm": "8"}}
+        )
+        assert renamed.status_code == by_buyer.status_code == 409

@@ -7,6 +7,7 @@ client that follows the list's cursor. `test_change_webhooks.py` compares the li
 
 import asyncio
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -24,8 +25,10 @@ from tests.support.platform import order_body, parse_ndjson, running_platform
 from veltrix.domain.limits import DAY_MS
 from veltrix.encoding.wire import rfc3339
 from veltrix.ports.access import Scope
+from veltrix.records.change_log import RecordChangeLog
 from veltrix.records.restores import Restore
 from veltrix.web.authentication import new_api_key
+from veltrix.web.problems import Problem
 
 
 async def test_reader_misses_nothing_during_writes_and_a_partition_takeover():
@@ -185,3 +188,45 @@ async def test_a_copy_loses_the_notes_that_expire_with_the_answers():
             "veltrix.person.erased.v1",
             "",
         )
+
+
+async def test_a_copy_follows_notes_and_tags():
+    async with running_platform() as platform:
+        reader, event = ChangeReader(), await platform.open_event()
+        orders = [(await platform.register(event)).json()["registration"]["id"] for _ in range(2)]
+        await assert_copy_is_equal(platform, reader, event)
+        for text in "Late", "Late", "":
+            await platform.organizer.patch(f"/v1/registrations/{orders[0]}/note", json={"text": text})
+            await assert_copy_is_equal(platform, reader, event)
+        job = await platform.organizer.post(
+            f"/v1/events/{event}/actions", json={"action": "add_tag", "tag": "vip"}
+        )
+        await platform.organizer.post(f"/v1/jobs/{job.json()['id']}/begin")
+        await asyncio.sleep(5)
+        await assert_copy_is_equal(platform, reader, event)
+        noted = [
+            change["subject"] for change in reader.changes if change["type"] == "veltrix.note.changed.v1"
+        ]
+        assert noted == [orders[0], orders[0], *orders]
+
+
+async def test_a_retry_lists_the_note_of_an_interrupted_request(monkeypatch):
+    async with running_platform() as platform:
+        reader, event = ChangeReader(), await platform.open_event()
+        path = f"/v1/registrations/{(await platform.register(event)).json()['registration']['id']}/note"
+        await assert_copy_is_equal(platform, reader, event)
+        with monkeypatch.context() as patch:
+            patch.setattr(RecordChangeLog, "append", AsyncMock(side_effect=Problem("unavailable")))
+            assert (await platform.organizer.patch(path, json={"text": "Late"})).status_code == 503
+        await platform.organizer.patch(path, json={"text": "Late"})
+        await assert_copy_is_equal(platform, reader, event)
+
+
+async def test_notes_are_not_listed_while_an_older_release_may_read_the_list():
+    async with running_platform(rules_version=13) as platform:
+        order = (await platform.register(await platform.open_event())).json()["registration"]["id"]
+        before = await ChangeReader().catch_up(platform.organizer)
+        assert (
+            await platform.organizer.patch(f"/v1/registrations/{order}/note", json={"text": "Late"})
+        ).is_success
+        assert await ChangeReader().catch_up(platform.organizer) == before

@@ -75,6 +75,7 @@ class MemberOut(msgspec.Struct):
     created_at: str
     seen_at: str | None
     notifications: Notifications
+    created_by: str | UnsetType = UNSET
 
 
 class MemberPage(msgspec.Struct):
@@ -162,6 +163,7 @@ class MemberHandlers:
         if invitee.address and any(member.address == invitee.address for member in other_members):
             raise Problem("already_member")
         invitee = replace(invitee, events=tuple(dict.fromkeys(body.events)))
+        await self._creators.add(request.organizer_key, invitee.id)
         await self._sign_ins.members.save(invitee)
         # If this request's link exists already, this is a retry and the mail has been sent.
         if body.email and await self._sign_ins.find_valid_link(_link_token(request)) is None:
@@ -234,6 +236,7 @@ class MemberHandlers:
         await self._require_other_owner(member)
         await self._sign_ins.members.remove(member.id)
         await self._mails.forget(member)
+        await self._creators.remove(member.organizer, member.id)
         # Delete the records about the member, such as passkeys.
         await self._documents.forget(member.organizer, member.id)
 
@@ -315,6 +318,7 @@ class MemberHandlers:
             created_at=format_timestamp(member.created_ms),
             seen_at=format_timestamp(sessions[0].seen_ms) if sessions else None,
             notifications=self._sign_ins.notifications(member),
+            created_by=await self._creators.find(member.organizer, member.id),
         )
 
 

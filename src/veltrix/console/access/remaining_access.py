@@ -1,4 +1,4 @@
-"""Finds and revokes the keys, links and webhooks that a removed or demoted member could still use."""
+"""Finds the keys, links, webhooks and accounts that a removed or demoted member could still use."""
 
 from __future__ import annotations
 
@@ -7,21 +7,23 @@ from typing import Literal, NamedTuple
 
 from msgspec import UNSET, UnsetType
 
-from veltrix.console.access.member_operations import MemberOut
+from veltrix.console.access.member_operations import MemberOut, MemberPage
 from veltrix.console.common.api import MemberApi
 from veltrix.door.access import DoorLinkList
 from veltrix.messaging.webhook_endpoints import EndpointPage
-from veltrix.organizers.api_keys import ApiKeyPage
+from veltrix.organizers.api_keys import ApiKeyOut, ApiKeyPage
 from veltrix.ports.members import Role
 
 
 class RemainingAccess(NamedTuple):
-    kind: Literal["key", "link", "webhook"]
+    kind: Literal["key", "link", "webhook"] | Role
+    """A role stands for another member's account."""
     path: str
     """The resource's path in the API."""
     label: str
     created_by: str | UnsetType
     event: str = ""
+    key: ApiKeyOut | None = None
 
     async def revoke(self, api: MemberApi) -> None:
         if self.kind == "webhook":  # unlike a deletion, this can be undone
@@ -31,7 +33,7 @@ class RemainingAccess(NamedTuple):
 
 
 async def remaining_access(
-    api: MemberApi, member: MemberOut, role: str = "", events: Sequence[str] = ()
+    api: MemberApi, reviewer_id: str, member: MemberOut, role: str = "", events: Sequence[str] = ()
 ) -> list[RemainingAccess]:
     """Return what to review if the member gets this role and these events, or is removed (no role)."""
     roles = [*Role, ""]
@@ -42,18 +44,27 @@ async def remaining_access(
     found = await _keys(api)
     if role != Role.MANAGER or loses_events:
         found += await _links(api) + await _webhooks(api)
+    team = await api.read(MemberPage, "/v1/members")
+    # Each invitee could be the member's second account.
+    invitees = [other for other in team.items if other.created_by == member.id and other.id != reviewer_id]
+    creators = {member.id, UNSET, *(invitee.id for invitee in invitees)}
     # Only its creator has seen a key, but a manager can copy anybody's link and redirect anybody's webhook.
     has_managed = member.role in (Role.OWNER, Role.MANAGER)
     return [
-        access
-        for access in found
-        if access.created_by in (member.id, UNSET) or (has_managed and access.kind != "key")
-    ]
+        access for access in found if access.created_by in creators or (has_managed and access.kind != "key")
+    ] + [_account(invitee) for invitee in invitees]
+
+
+def _account(member: MemberOut) -> RemainingAccess:
+    label = " · ".join(filter(None, (member.name, member.email)))
+    return RemainingAccess(member.role, f"/v1/members/{member.id}", label, member.created_by)
 
 
 async def _keys(api: MemberApi) -> list[RemainingAccess]:
     keys = await api.read(ApiKeyPage, "/v1/keys")
-    return [RemainingAccess("key", f"/v1/keys/{key.id}", key.label, key.created_by) for key in keys.items]
+    return [
+        RemainingAccess("key", f"/v1/keys/{key.id}", key.label, key.created_by, key=key) for key in keys.items
+    ]
 
 
 async def _links(api: MemberApi) -> list[RemainingAccess]:

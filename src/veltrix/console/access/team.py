@@ -97,7 +97,7 @@ class TeamPages:
             if action == "link":
                 link = await visitor.api.call(SignInLink, "POST", f"{path}/links")
                 return visitor.page("sign_in_link.html", link=link, mailed=False)
-            remaining = await remaining_access(visitor.api, member, role, events)
+            remaining = await remaining_access(visitor.api, visitor.member.id, member, role, events)
             if (action == "remove" or remaining) and not has_confirmed(fields):
                 return await _review_access(visitor, member, fields, remaining)
             if action == "remove":

@@ -48,7 +48,13 @@ from veltrix.domain.rules.admission import (
     ticket_type_refusal,
 )
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.rules.lookup import active_ticket, find_active_registration, next_version, tickets_with
+from veltrix.domain.rules.lookup import (
+    active_ticket,
+    find_active_registration,
+    find_any_registration,
+    next_version,
+    tickets_with,
+)
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules.slots.choosing import chosen_slot
 from veltrix.domain.rules.transfers import with_new_code
@@ -358,8 +364,12 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
 
     The first person to enter data for a ticket claims it, as if they had been registered with their address.
     An attendee who changes their address gets a new link and code, because a stranger may have the old ones.
+    Organizers can change metadata in any status.
     """
-    registration = find_active_registration(context, body.registration)
+    find = (
+        find_any_registration if body.difference and not context.by_registrant else find_active_registration
+    )
+    registration = find(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
     if refusal := form_refusal(context, body.form_version):

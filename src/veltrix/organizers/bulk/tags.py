@@ -14,6 +14,7 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.ports.system import Clock
 from veltrix.records.actors import ActorDirectory
 from veltrix.records.notes import Note, NoteChange, NoteStore, with_tags
+from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.registrations.note_operations import NoteBody, note_faults
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 
@@ -21,10 +22,13 @@ _ATTEMPTS: Final = 10
 
 
 class TagChanges:
-    def __init__(self, clock: Clock, notes: NoteStore, actors: ActorDirectory) -> None:
+    def __init__(
+        self, clock: Clock, notes: NoteStore, actors: ActorDirectory, webhooks: RecordWebhooks
+    ) -> None:
         self._clock = clock
         self._notes = notes
         self._actors = actors
+        self._webhooks = webhooks
 
     async def change_tags(
         self, organizer: str, api_key_id: str, registrations: Sequence[Registration], body: NoteBody
@@ -50,7 +54,11 @@ class TagChanges:
                     problems[registration.id] = invalid_body(fault)
                 elif tags != previous.note.tags:
                     changes.append((registration, previous, Note(previous.note.text, tags, actor_name)))
+                else:
+                    await self._webhooks.queue_note(organizer, previous)
             written = await self._notes.write(organizer, changes, self._clock.now_ms())
+            for saved_note in filter(None, written):
+                await self._webhooks.queue_note(organizer, saved_note)
             remaining = [change[0] for change, saved in zip(changes, written, strict=True) if saved is None]
             problems |= {
                 saved.registration: Problem("person_erased") for saved in written if saved and saved.erased

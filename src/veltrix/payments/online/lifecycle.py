@@ -39,7 +39,6 @@ from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicRefun
 from veltrix.encoding.public_facts import public_registration
 from veltrix.jobs.due_work import DueWork, Retries, is_due_or_leased, lease_end_ms, was_claimed_within
 from veltrix.jobs.stalls import WorkKind
-from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.books.disputes import Disputes
@@ -79,6 +78,7 @@ from veltrix.ports.payment_provider import (
     TooManyRequests,
 )
 from veltrix.ports.registration import Ports
+from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.web.links import Links

@@ -212,7 +212,9 @@ def _registrations(base: Foundation, features: Features) -> list[object]:
         registrations.added_tickets,
         features.corrections,
         ApplicationOperations(base.ports.vault, base.submitter, registrations.actions),
-        NoteOperations(base.ports.clock, base.stores.notes, base.actors, registrations.actions),
+        NoteOperations(
+            base.ports.clock, base.stores.notes, base.actors, base.record_webhooks, registrations.actions
+        ),
         HistoryOperations(
             base.ports.log,
             base.ports.queries,

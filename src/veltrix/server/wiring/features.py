@@ -419,7 +419,7 @@ class BulkParts:
             send_tickets,
             payments.problems,
             TicketDiscontinuation(base.ports.clock, jobs.requests),
-            TagChanges(base.ports.clock, base.stores.notes, base.actors),
+            TagChanges(base.ports.clock, base.stores.notes, base.actors, base.record_webhooks),
         )
         self.slots = SlotOperations(
             base.ports.queries, base.ports.vault, base.event_cache, base.system_commands, jobs.runner

@@ -48,7 +48,6 @@ from veltrix.messaging.combined_mails import CombinedMails
 from veltrix.messaging.deliverability import DeliverabilityChecker
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.messaging.mail_state import MailStates
-from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.observability.tracing import Tracer
 from veltrix.organizers.privacy.key_rotation import KeyRotation
 from veltrix.payments.bank.refund_accounts import RefundAccounts
@@ -82,6 +81,7 @@ from veltrix.records.locks import Locks
 from veltrix.records.mail_accounts import MailAccountStore
 from veltrix.records.message_barriers import MessageBarrierStore
 from veltrix.records.notes import NoteStore
+from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.records.refund_accounts import RefundAccountStore
 from veltrix.records.restores import RestoreStore
 from veltrix.records.statement_times import StatementTimeStore

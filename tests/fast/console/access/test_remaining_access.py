@@ -5,6 +5,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import running_console
+from veltrix.console.common.api import key_of
 from veltrix.ports.members import Role
 
 
@@ -106,3 +107,29 @@ async def test_limiting_events_is_reviewed_and_a_promotion_is_not():
         await owner.send({})
         changed = await sign_ins.members.member(member.id)
         assert (changed.role, changed.events) == (Role.MANAGER, (event,))
+
+
+async def test_an_account_that_the_member_added_is_offered_but_not_selected():
+    async with running_console() as (platform, sign_ins, sign_in):
+        secret, _ = await create_key(await sign_in(), "Laptop")
+        (member,) = await sign_ins.members.members("acme")
+        owner = await sign_in()
+        body = {"name": "Spare", "role": "owner", "email": "spare@example.org"}
+        spare = (await post(platform, secret, "/v1/members", body))["member"]["id"]
+        key = (await platform.organizer.post("/v1/keys", json={"scopes": ["read"]})).json()["key"]["id"]
+        await platform.service.foundation.creators.add(key_of(await sign_ins.members.member(spare)), key)
+        listed = await ask(owner, member, {"action": "remove"})
+        assert {path: listed[path] for path in listed if "members" in path} == {f"/v1/members/{spare}": False}
+        assert listed[f"/v1/keys/{key}"] is False
+        assert "Owner · Spare · spare@example.org" in owner.page.text
+        await owner.send({f"/v1/members/{spare}": "1"})
+        assert await sign_ins.members.member(spare) is None
+
+
+async def test_keys_are_offered_with_their_permissions():
+    async with running_console() as (_, sign_ins, sign_in):
+        await create_key(await sign_in(), "")
+        (member,) = await sign_ins.members.members("acme")
+        owner = await sign_in()
+        await ask(owner, member, {"action": "remove"})
+        assert "manage the team and API keys, change events and people" in owner.page.text

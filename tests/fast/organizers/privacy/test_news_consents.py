@@ -83,3 +83,19 @@ async def test_an_unsubscription_of_an_earlier_release_is_applied_after_the_upda
         await platform.start_registration()
         await asyncio.sleep(5)
         assert await withdrawn(platform, order) == [["news"]]
+
+
+async def test_only_a_current_copy_of_the_order_renews_a_withdrawn_consent():
+    async with running_platform() as platform:
+        order = await subscribe(platform, await platform.open_event(form=FORM), "Ada")
+        path = f"/v1/registrations/{order}"
+        outdated = (await platform.organizer.get(path)).json()["registration"]
+        await unsubscribe(platform, "ada")
+        await asyncio.sleep(5)
+        mails = await notices_of(platform)
+        response = await platform.organizer.patch(path, json=outdated | {"metadata": {"crm": "7"}})
+        current = response.json()["registration"]
+        assert await withdrawn(platform, order) == [["news"]]
+        assert (current["metadata"], await notices_of(platform)) == ({"crm": "7"}, mails)
+        await platform.organizer.patch(path, json=current | {"answers": {"news": True}})
+        assert await withdrawn(platform, order) == [[]]

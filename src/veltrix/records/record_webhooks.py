@@ -20,8 +20,9 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.records.change_log import RecordChangeLog
+from veltrix.records.notes import NoteChange
 
-_LISTED_KINDS: Final = ("dispute.", "refund.", "series.")
+_LISTED_KINDS: Final = ("dispute.", "note.", "refund.", "series.")
 """Prefixes of the kinds that also appear in GET /v1/changes. Other kinds are only sent as webhooks."""
 
 
@@ -30,6 +31,8 @@ def required_rules_version(kind: str) -> int:
 
     Processes of older releases cannot read their admin actions.
     """
+    if kind == ChangeKind.NOTE_CHANGED:
+        return Since.NOTE_CHANGES
     return Since.TASK_WEBHOOKS if kind == ChangeKind.TASKS_WAITING else Since.RECORD_WEBHOOKS
 
 
@@ -56,6 +59,15 @@ class RecordWebhooks:
         """
         await self.queue_all(data.organizer, kind, {subject: data}, idempotency_key)
 
+    async def queue_note(self, organizer: str, change: NoteChange) -> None:
+        """Report a version of a note once, unless older processes could not read the change.
+
+        Call this for an unchanged note too, so that a retry completes an interrupted request.
+        """
+        if change.number and not change.erased and await self._is_supported(ChangeKind.NOTE_CHANGED):
+            data = ChangeData(organizer, change.event)
+            await self.queue(ChangeKind.NOTE_CHANGED, change.registration, str(change.number), data)
+
     async def queue_all(
         self, organizer: str, kind: ChangeKind, changes: Mapping[str, ChangeData], idempotency_key: str = ""
     ) -> None:
@@ -78,8 +90,7 @@ class RecordWebhooks:
             for change in record_changes:
                 await self._change_log.append(change)
         endpoint_ids = await self.endpoints_for(organizer, kind)
-        partition_head = await self._queries.head(0) if endpoint_ids else None
-        if partition_head is None or partition_head.rules_version < required_rules_version(kind):
+        if not endpoint_ids or not await self._is_supported(kind):
             return
         actions = list[AdminAction]()
         now_ms = self._clock.now_ms()
@@ -97,3 +108,7 @@ class RecordWebhooks:
                 for target in endpoint_ids
             ]
         await self._settings.add_actions(actions)
+
+    async def _is_supported(self, kind: ChangeKind) -> bool:
+        partition_head = await self._queries.head(0)
+        return partition_head is not None and partition_head.rules_version >= required_rules_version(kind)
