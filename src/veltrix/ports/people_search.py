@@ -140,7 +140,7 @@ class Answered:
 
 @dataclass(frozen=True, slots=True)
 class ReportQuery:
-    """What to count of an event: with a `category`, only those who have a ticket or add-on of it."""
+    """What to count of an event: with `category`, only those who have one of its comma-separated types."""
 
     event: str
     time_zone: str

@@ -1,8 +1,8 @@
 """Loads the attendees to print, and builds the data about each ticket for the Typst templates of badges,
 certificates and lists.
 
-The templates read the keys `name`, `ticket`, `more` (add-ons), `line` (an answer), `present`, and optionally
-`code`, `colour` and `ink`.
+The templates read the keys `name`, `ticket`, `more` and `more_short` (add-ons), `line` (an answer),
+`present`, and optionally `code`, `colour` and `ink`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.name_matching import last_name_sort_key
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.formatting.seat_labels import reserved_seats_label
-from veltrix.formatting.slot_labels import ticket_kind_label
+from veltrix.formatting.slot_labels import short_addon_label, ticket_kind_label
 from veltrix.jobs.runner import Throttle
 from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
@@ -116,6 +116,7 @@ def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> d
         "name": translations["sample"],
         "ticket": sanitize_multiline(ticket_type.title.best(language)),
         "more": "",
+        "more_short": "",
         "line": translations["sample_answer"] if fields.question else "",
         "present": False,
     }
@@ -133,6 +134,7 @@ def printed_tickets(
         kind: sanitize_multiline(ticket_kind_label(event.spec, kind, fmt))
         for kind in {row.kind for row in rows}
     }
+    short_titles = {kind: sanitize_multiline(short_addon_label(event.spec, kind, fmt)) for kind in titles}
     question = next(
         (candidate for candidate in event.spec.form.questions if candidate.key == fields.question), None
     )
@@ -141,13 +143,14 @@ def printed_tickets(
     addons = defaultdict(list)
     for row in active_rows:
         if row.addon_to is not None:
-            addons[row.registration, row.addon_to].append(titles[row.kind])
+            addons[row.registration, row.addon_to].append(row.kind)
     return [
         {
             "name": sanitize_multiline(row.name or ""),
             "ticket": titles[row.kind]
             + (f" · {reserved_seats_label([row.spot], language)}" if row.spot else ""),
-            "more": ", ".join(addons[row.registration, row.number]),
+            "more": ", ".join(titles[kind] for kind in addons[row.registration, row.number]),
+            "more_short": ", ".join(short_titles[kind] for kind in addons[row.registration, row.number]),
             "line": sanitize_multiline(
                 str(format_answer(row.answers.get(fields.question), answer_labels) or "")
             ),

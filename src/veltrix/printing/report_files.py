@@ -107,14 +107,15 @@ class ReportFileOperations:
     ) -> dict[str, Any]:
         translations = texts(language, "documents")["report"]
         spec = event.spec
-        titles = {sales.category: sales.label for sales in report.tickets}
+        keys = (report.category or "").split(",")
+        titles = dict.fromkeys(sales.label for sales in report.tickets if sales.category in keys)
         now = format_instant(self._clock.now_ms(), spec.time_zone, language)
         return {
             "title": sanitize_multiline(spec.title.best(language)),
             "language": language,
             "when": format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
             "as_of": translations["as_of"].format(time=now),
-            "who": translations["with"].format(ticket=titles[report.category]) if report.category else "",
+            "who": translations["with"].format(ticket=" / ".join(titles)) if titles else "",
             "heads": [
                 translations["answer"],
                 translations["places"],

@@ -73,11 +73,11 @@ class _AnswerGroup(NamedTuple):
     """The (ticket type, state) pairs of the tickets and add-ons."""
     unpaid: bool
 
-    def best_state(self, category: str) -> int | None:
-        """Return the best state (seated before waiting) of the group's tickets of this type, or None if it
+    def best_state(self, categories: list[str]) -> int | None:
+        """Return the best state (seated before waiting) of the group's tickets of these types, or None if it
         has none.
         """
-        states = [state for key, state in self.ticket_states if category in (_ANY, key)]
+        states = [state for key, state in self.ticket_states if _ANY in categories or key in categories]
         return min(states) if states else None
 
 
@@ -139,6 +139,7 @@ class ReportTotals:
 
     def counts(self, query: ReportQuery) -> Counts:
         zone = ZoneInfo(query.time_zone)
+        categories = query.category.split(",")
         sales_by_type = dict[str, Sales]()
         sales_by_day = dict[str, Sales]()
         sales_by_row = dict[str, dict[str, Sales]]()
@@ -147,7 +148,7 @@ class ReportTotals:
                 continue
             _add_sales(sales_by_type.setdefault(category, Sales()), sales_row, rates)
             _add_sales(sales_by_row.setdefault(category, {}).setdefault(slot_row, Sales()), sales_row, rates)
-            if query.category in (_ANY, category):
+            if _ANY in categories or category in categories:
                 day = datetime.fromtimestamp(quarter * _QUARTER_HOUR_S, zone).date().isoformat()
                 # In the totals of all types, add-ons contribute their amount but do not count as tickets.
                 counted = sales_row if is_admission or query.category else [0, 0, 0, 0, sales_row[_AMOUNT]]
@@ -155,7 +156,7 @@ class ReportTotals:
         totals = {False: Standing(), True: Standing()}  # keyed by `per_ticket`
         answers: defaultdict[str, dict[AnswerValue, Standing]] = defaultdict(dict)
         for group, counts in self._answers.items():
-            state = group.best_state(query.category)
+            state = group.best_state(categories)
             if state is None:
                 continue
             for (question, value), count in counts.items():

@@ -27,7 +27,9 @@ from veltrix.web.signatures import Query
 
 _BASIS_POINTS: Final = 10_000
 CATEGORY_PARAM: Final = QueryParam(
-    "category", "Count only the answers of people with this ticket or add-on.", {"type": "string"}
+    "category",
+    "Count only the answers of people with one of these comma-separated tickets or add-ons.",
+    {"type": "string"},
 )
 _ZERO_COUNTS: Final = Standing()
 _SUMMED_FIELDS: Final = ("places", "unpaid", "waiting", "returned", "amount_minor", "tax_minor")
@@ -126,7 +128,7 @@ class ReportOperations:
         """Return the report of an event. Raises `Problem` for an unknown category."""
         ticket_type_filter = query.get("category", "")
         ticket_type_keys = [ticket_type.key for ticket_type in event.spec.categories]
-        if "category" in query and ticket_type_filter not in ticket_type_keys:
+        if "category" in query and not set(ticket_type_filter.split(",")).issubset(ticket_type_keys):
             raise invalid_query("category", "wrong_value", expected=", ".join(ticket_type_keys))
         counts = await self._people.counts(ReportQuery(event.id, event.spec.time_zone, ticket_type_filter))
         return Report(

@@ -841,7 +841,7 @@ async def test_edit_form_is_prefilled_and_the_replaced_invoice_is_marked_cancell
         assert "cancelled" not in await fetch_page_text(platform, f"/r/{link}/invoice")
         await request_invoice(platform, link, COMPANY | {"city": "Leeds"})
         page = (await platform.public.get(f"/r/{link}/invoice")).text
-        assert page.count(">cancelled<") == 1, "only the replaced invoice is marked"
+        assert page.count(" · cancelled<") == 1, "only the replaced invoice is marked"
 
 
 async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
@@ -907,7 +907,7 @@ async def test_order_page_asks_for_the_address_once_the_invoice_exceeds_the_thre
         page = (await platform.public.get(f"/r/{link}?lang=en")).text
         assert message not in page
         page = (await platform.public.get(f"/r/{link}/invoice")).text
-        assert ">paid<" in page, "although the document still asks for money"
+        assert " · paid<" in page, "although the document still asks for money"
 
 
 async def test_free_ticket_adds_no_vat_line():

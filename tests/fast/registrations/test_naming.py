@@ -6,7 +6,13 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.invoices.business import ADDRESS, invoicing_platform, post_payment, request_invoice
+from tests.support.invoices.business import (
+    ADDRESS,
+    invoicing_platform,
+    post_payment,
+    request_invoice,
+    text_of_pdf,
+)
 from tests.support.invoices.electronic import xml_documents
 from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
@@ -16,6 +22,8 @@ from tests.support.site.purchases import BALL, SUMMIT, SUMMIT_ORDER, TABLE_ORDER
 from tests.support.site.ticket_form import fetch_details_step
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+
+JOB = {"key": "job", "label": "Job", "kind": "text", "scope": "seat"}
 
 
 async def test_the_checkout_has_one_line_for_each_workshop_with_its_day_and_price():
@@ -136,3 +144,55 @@ def test_a_mail_names_a_table_once_and_lists_members_only_with_their_codes(chang
     )
     assert others == members
     assert mail.text.count("Ticket code") == len(members)
+
+
+async def test_the_tickets_tab_names_workshops_and_offers_more():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**SUMMIT)
+        page = await (await sign_in()).open(f"/console/events/{event}/tickets")
+        assert "Extras Soldering, Welding €90" in main_text(page)
+        assert f"/{event}/slots/new" in page
+
+
+@pytest.mark.parametrize(
+    ("stored", "boxes", "changes", "saved"),
+    [
+        ([], {"early,std": ""}, {"early,std": "1"}, ["early", "std"]),
+        (["std", "early"], {"early,std": "1"}, {"early,std": "", "slots": "1"}, ["slots"]),
+        (["early"], {"early": "1", "std": ""}, {"slots": "1"}, ["early", "slots"]),
+    ],
+)
+async def test_a_question_has_one_checkbox_for_all_price_steps_unless_it_is_for_only_some(
+    stored, boxes, changes, saved
+):
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**SUMMIT, form={"questions": [JOB | {"categories": stored}]})
+        member, path, prefix = await sign_in(), f"/console/events/{event}/settings/question", "q0.ticket."
+        fields = form_of(await member.open(f"{path}?row=job"))
+        shown = {name.removeprefix(prefix): text for name, text in fields.items() if name.startswith(prefix)}
+        assert shown == boxes | {"slots": ""}
+        await member.send(fields | {prefix + keys: text for keys, text in changes.items()}, path)
+        (question,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["form"]["questions"]
+        assert question["categories"] == saved
+
+
+async def test_the_answers_of_a_ticket_type_include_its_early_birds():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**SUMMIT, form={"questions": [JOB]})
+        seats = [seat | {"answers": {"job": "Smith"}} for seat in SUMMIT_ORDER["seats"]]
+        await platform.register(event, SUMMIT_ORDER | {"seats": seats})
+        member, path = await sign_in(), f"/console/events/{event}/reports"
+        assert re.findall(r"reports\?category=([\w,]+)", await member.open(path)) == ["early,std", "slots"]
+        for keys, count in (("early,std", 2), ("early", 1), ("early,slots", 2)):
+            assert f"Smith {count}" in main_text(await member.open(f"{path}?category={keys}"))
+        printed = await platform.organizer.get(f"/v1/events/{event}/answer-list?category=early,std")
+        assert text_of_pdf(printed.content).count("Regular") == 1
+        assert (await platform.organizer.get(f"/v1/events/{event}/report?category=std,sdt")).is_client_error
+
+
+async def test_a_badge_names_a_workshop_without_the_time_that_would_shrink_the_line():
+    async with running_platform() as platform:
+        event = await platform.open_event(**SUMMIT | {"payment": {"at_door": True}})
+        await platform.register(event, SUMMIT_ORDER)
+        text = text_of_pdf((await platform.organizer.get(f"/v1/events/{event}/badges")).content)
+        assert "Soldering" in text and "14:00" not in text

@@ -12,7 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.console.common.pages import Visitor
-from veltrix.console.common.ticket_types import ticket_types
+from veltrix.console.common.ticket_types import step_groups, ticket_types
 from veltrix.domain.events.event import Text
 from veltrix.domain.events.questions import YES_OR_NO
 from veltrix.domain.rescheduling import has_just_ended
@@ -77,13 +77,20 @@ def ticket_type_filters(visitor: Visitor, event: EventOut) -> dict[str, str]:
     return {",".join(keys): title for title, keys in keys_by_title.items()}
 
 
+def ticket_type_choices(visitor: Visitor, event: EventOut, chosen: Collection[str] = ()) -> dict[str, str]:
+    """Return the name of each of the `step_groups`, by its comma-separated keys."""
+    groups = step_groups(event, chosen)
+    titles = _distinct_titles(visitor, event, groups)
+    return {",".join(keys): titles[keys[-1]] for keys in groups}
+
+
 def price_step_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
     """Return names that also tell the price steps of one ticket type apart, for choosing a single step."""
     return _distinct_titles(visitor, event, [[category.key] for category in event.categories])
 
 
 def _distinct_titles(visitor: Visitor, event: EventOut, key_groups: list[list[str]]) -> dict[str, str]:
-    titles = {category.key: _category_title(visitor, event, category) for category in event.categories}
+    titles = {category.key: category_title(visitor, event, category) for category in event.categories}
     counts = Counter(title for keys in key_groups for title in {titles[key] for key in keys})
     for category in event.categories:
         if counts[titles[category.key]] > 1:
@@ -93,7 +100,7 @@ def _distinct_titles(visitor: Visitor, event: EventOut, key_groups: list[list[st
     return titles
 
 
-def _category_title(visitor: Visitor, event: EventOut, category: CategoryOut) -> str:
+def category_title(visitor: Visitor, event: EventOut, category: CategoryOut) -> str:
     """An extra with time slots is named after its programme items, as on tickets."""
     items = [item for item in event.programme if item.slots and category.key in item.slots.categories]
     if category.addon_to is None or not items:

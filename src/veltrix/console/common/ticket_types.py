@@ -12,7 +12,7 @@ Extras (add-ons, such as parking) are grouped in the same way.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -70,6 +70,15 @@ class SteppedTicketType(NamedTuple):
 def ticket_types(event: EventOut) -> list[SteppedTicketType]:
     """The tickets of an event, then its extras."""
     return [*_group_price_steps(event, extras=False), *_group_price_steps(event, extras=True)]
+
+
+def step_groups(event: EventOut, chosen: Collection[str]) -> list[list[str]]:
+    """Return the keys of each ticket type's price steps. A partly `chosen` type has a group for each step."""
+    groups: list[list[str]] = []
+    for ticket_type in ticket_types(event):
+        is_partly_chosen = len({key in chosen for key in ticket_type.keys}) > 1
+        groups += [[key] for key in ticket_type.keys] if is_partly_chosen else [ticket_type.keys]
+    return groups
 
 
 def _group_price_steps(event: EventOut, *, extras: bool) -> list[SteppedTicketType]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlencode
 
-from veltrix.console.common.events import price_step_titles, read_event
+from veltrix.console.common.events import read_event, ticket_type_choices
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page
 from veltrix.console.event.draw import requested_by_type
 from veltrix.ports.access import Scope
@@ -83,7 +83,7 @@ class ReportPages:
             questions=[
                 _answers(visitor, event, question, _REPORT_ANSWERS_MAX) for question in report.questions
             ],
-            titles=price_step_titles(visitor, event),
+            titles=ticket_type_choices(visitor, event, ticket_type.split(",")),
             **values,
         )
 

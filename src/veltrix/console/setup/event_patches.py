@@ -100,7 +100,7 @@ def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> F
         "delete": _checkbox_value(event["answers_kept_days"] is not None),
         "kept_days": str(event["answers_kept_days"] or _DEFAULT_RETENTION_DAYS),
         **programme_rows.fields_of(event["programme"]),
-        **question_rows.fields_of(event["form"]["questions"]),
+        **question_rows.fields_of(event),
     }
 
 

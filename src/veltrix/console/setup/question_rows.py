@@ -11,9 +11,12 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
+import msgspec
+
 from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.text_edits import edited_text
+from veltrix.console.common.ticket_types import step_groups
 from veltrix.domain.events.event import QuestionKind
 from veltrix.formatting.number_parsing import (
     ParseFailure,
@@ -21,6 +24,7 @@ from veltrix.formatting.number_parsing import (
     parse_decimal,
     whole_number,
 )
+from veltrix.schemas.events import EventOut
 
 _LABEL_FIELD: Final = re.compile(r"q(\d{1,3})\.label", re.ASCII)
 _KINDS_WITH_CHOICES: Final = (QuestionKind.CHOICE.value, QuestionKind.MULTIPLE.value)
@@ -29,10 +33,10 @@ _KIND_BY_LIMIT: Final = {"minimum": "number", "maximum": "number", "min_age": "d
 _OPTIONS: Final = ("help", "only_if", "allow_later", *_KIND_BY_LIMIT)
 
 
-def fields_of(questions: list[dict[str, Any]]) -> Fields:
+def fields_of(event: Mapping[str, Any]) -> Fields:
     """Convert the API's questions to form fields."""
     fields: Fields = {}
-    for row, question in enumerate(questions):
+    for row, question in enumerate(event["form"]["questions"]):
         fields |= {
             f"q{row}.key": question["key"],
             # The sort position. Moving a question changes this field, but not the row number.
@@ -44,7 +48,7 @@ def fields_of(questions: list[dict[str, Any]]) -> Fields:
             f"q{row}.each": "1" if question["scope"] == "seat" else "",
             **{f"q{row}.choice.{key}": default_text(text) for key, text in question["choices"].items()},
             # The ticket types for which the question is asked.
-            **{f"q{row}.ticket.{key}": "1" for key in question["categories"]},
+            **{f"q{row}.ticket.{keys}": "1" for keys in _checked_types(event, question["categories"])},
             **{
                 f"q{row}.{name}": pad_if_ambiguous(f"{question[name]:.15g}")
                 for name in _KIND_BY_LIMIT
@@ -58,6 +62,12 @@ def fields_of(questions: list[dict[str, Any]]) -> Fields:
         if condition := question.get("only_if"):
             fields[f"q{row}.only_if"] = " ".join((condition["question"], *condition["answers"]))
     return fields
+
+
+def _checked_types(event: Mapping[str, Any], chosen: list[str]) -> list[str]:
+    """Return the comma-separated price steps of each chosen ticket type."""
+    groups = step_groups(msgspec.convert(event, EventOut), chosen) if chosen else []
+    return [",".join(keys) for keys in groups if keys[0] in chosen]
 
 
 def rows_of(fields: Fields) -> list[int]:
@@ -129,13 +139,14 @@ def _parse_options(
     }
     condition_question, _, condition_answers = row_fields.get("only_if", "").partition(" ")
     ticket_type_keys = [
-        name.removeprefix("ticket.")
+        key
         for name, text in row_fields.items()
         if text and name.startswith("ticket.")
+        for key in name.removeprefix("ticket.").split(",")
     ]
     return {
         "help": edited_text(existing.get("help"), row_fields.get("help", ""), event["title"]["default"]),
-        "categories": ticket_type_keys if row_fields.get("each") else [],
+        "categories": [*dict.fromkeys(ticket_type_keys)] if row_fields.get("each") else [],
         "only_if": {"question": condition_question, "answers": condition_answers.split()}
         if condition_question
         else None,

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from zoneinfo import available_timezones
 
 from veltrix.console.common.event_sentences import EventSentences
-from veltrix.console.common.events import answer_labels, price_step_titles, text_of
+from veltrix.console.common.events import answer_labels, text_of, ticket_type_choices
 from veltrix.console.common.forms import parse_cancellation_deadline, refund_steps
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.setup import question_rows
@@ -177,8 +177,10 @@ class DialogView:
         kinds = dict.fromkeys((QuestionKind.TEXT, QuestionKind.YES_NO, *QuestionKind))
         return [(kind.value, self._visitor.text["question_kinds"][kind.value]) for kind in kinds]
 
-    def tickets(self) -> dict[str, str]:
-        return price_step_titles(self._visitor, self._event)
+    def tickets(self, row: int) -> dict[str, str]:
+        questions = self._event.form.questions
+        chosen = questions[row].categories if row < len(questions) else ()
+        return ticket_type_choices(self._visitor, self._event, chosen)
 
     def conditions(self, row: int) -> Options:
         """Return the answers to earlier questions that can be a condition for showing this question.

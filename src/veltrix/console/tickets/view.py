@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
+from veltrix.console.common.events import category_title
 from veltrix.console.common.navigation import public_url
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.common.ticket_types import (
@@ -153,10 +154,7 @@ class TicketsView:
         self.deleted_keys = {ticket_type.key for ticket_type in types if self._is_deleted(ticket_type)}
         self._types = [ticket_type for ticket_type in types if ticket_type.key not in self.deleted_keys]
         self.names = {
-            ticket_type.key: Text(ticket_type.last.title.default, ticket_type.last.title.values).best(
-                visitor.language
-            )
-            for ticket_type in types
+            ticket_type.key: category_title(visitor, event, ticket_type.last) for ticket_type in types
         }
         # Whether any ticket type or extra can cost money.
         self.costs = any(ticket_type.may_cost for ticket_type in self._types)

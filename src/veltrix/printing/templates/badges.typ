@@ -29,7 +29,7 @@
 
 #let badge(person) = {
   let upright = height > width
-  let (shown, extras) = (if data.with_ticket { person.ticket } else { "" }, if data.with_addons { person.more } else { "" })
+  let (shown, extras) = (if data.with_ticket { person.ticket } else { "" }, if data.with_addons { person.more_short } else { "" })
   let (wide, whole) = (width - 2 * margin, height - 2 * margin)
   let gap = whole * 0.03
   let part(share, there) = if there { whole * share } else { 0mm }

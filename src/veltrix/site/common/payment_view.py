@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from markupsafe import Markup
 
-from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource, Pot
 from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
@@ -140,6 +140,8 @@ class CancellationPreview(NamedTuple):
     """The quantity discount that the remaining tickets would lose."""
     offset_minor: int
     """The amount withheld from the refund, because the payer's bank has already taken it back."""
+    reassigned_minor: int
+    """The amount that would pay for the remaining tickets instead, including their lost discount."""
 
     @property
     def refunds_anything(self) -> bool:
@@ -181,7 +183,21 @@ def preview_cancellation(
             for old, new in zip(registration.seats, cancelled_registration.seats, strict=True)
         ),
         offset_minor=offset_minor,
+        reassigned_minor=_reassigned_minor(registration, cancelled_registration, before),
     )
+
+
+def _reassigned_minor(before: Registration, after: Registration, holder: Statement) -> int:
+    """Return how much of the holder's payments a change moves to the prices of other tickets."""
+    if not (before.account and after.account):
+        return 0
+    payment_ids = {line.payment.id for line in holder.payments}
+    gains = Counter[int]()
+    for sign, account in ((-1, before.account), (1, after.account)):
+        for funds in account.funds:
+            if funds.pot is Pot.PRICE and funds.payment in payment_ids:
+                gains[funds.seat] += sign * funds.amount_minor
+    return (+gains).total()
 
 
 def describe_cancellation(
@@ -199,6 +215,8 @@ def describe_cancellation(
         remarks.append(
             text["quantity_discount"]["lost"].format(amount=fmt.money(preview.lost_discount_minor, currency))
         )
+    if (settled_minor := preview.reassigned_minor - preview.lost_discount_minor) > 0:
+        remarks.append(text["refund_settles"].format(amount=fmt.money(settled_minor, currency)))
     if preview.is_undecided:
         return RefundPreview(text["refund_up_to_organizer"], notes=" ".join(remarks))
     if not preview.refunds:

@@ -25,7 +25,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.lookup import active_addons, active_ticket
 from veltrix.domain.slots.schedule import addons_without_slot, closed_slots, has_begun_slot, overlapping_slots
-from veltrix.domain.slots.timetable import exclusive_slot_keys, find_slot
+from veltrix.domain.slots.timetable import clashing_slot, exclusive_slot_keys, find_slot, item_slots
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.slot_labels import slot_place, slot_time, ticket_kind_label
@@ -127,7 +127,7 @@ def order_schedule(
         may_add = (
             may_change
             and event.status is EventStatus.OPEN
-            and _timed_addons(spec, items_by_number[ticket.number], fmt)
+            and _has_time_for_addon(spec, order, items_by_number[ticket.number], fmt)
         )
         name = (ticket.attendee or text["seat"].format(number=ticket.place)) if len(tickets) > 1 else ""
         if not name:  # the order's only ticket has its entry time and its add-ons in one list
@@ -150,6 +150,18 @@ def _addons_on_sale(
 def _timed_addons(spec: EventSpec, ticket: Ticket, fmt: Formatter) -> list[TicketTypeView]:
     timed = spec.timed_ticket_types
     return [addon for addon in _addons_on_sale(spec, ticket, fmt) if addon.key in timed] if timed else []
+
+
+def _has_time_for_addon(spec: EventSpec, order: Registration, ticket: Ticket, fmt: Formatter) -> bool:
+    """Whether any slot of the ticket's add-ons fits beside the booked slots, even if it is full."""
+    keys = {addon.key for addon in _timed_addons(spec, ticket, fmt)}
+    booked = [slot for addon in active_addons(order, ticket.number) if (slot := find_slot(spec, addon.slot))]
+    return any(
+        clashing_slot(slot, booked) is None
+        for item in spec.programme
+        if item.slots and keys.intersection(item.slots.categories)
+        for slot in item_slots(spec, item)
+    )
 
 
 def _alternative_addon_keys(spec: EventSpec, ticket: Ticket) -> list[str]:
