@@ -41,7 +41,8 @@ from veltrix.imports.run import Importer, ImportOptions, ImportSpec
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.due_work import INTERNAL
 from veltrix.jobs.files import StoredFile, TemporaryFiles, event_files_subject
-from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.organizers.bulk.job_operations import JobOut, job_created
 from veltrix.organizers.bulk.job_reports import ItemResult, JobReports, ListedPerson, ReportProgress
 from veltrix.ports.access import ApiKey, Scope
@@ -278,19 +279,15 @@ class ImportJobs:
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
 
-    async def step(self, context: _Context) -> int | None:
-        """Process all rows from the start: as a dry run until the job is begun, then for real.
-
-        Return `PREVIEWED` after the dry run, 0 (run again at once) if the job was interrupted, and None when
-        done.
-        """
+    async def step(self, context: _Context) -> NextStep:
+        """Process all rows from the start: as a dry run until the job is begun, then for real."""
         if not context.job.begun:
             await self._process_rows(context)
-            return PREVIEWED
+            return Step.PREVIEWED
         await self._keep_upload(context, self._ports.clock.now_ms() + limits.JOB_KEPT_DAYS * limits.DAY_MS)
         await self._process_rows(context)
         await self._keep_upload(context, until_ms=None)
-        return 0 if context.stopping else None
+        return Step.CONTINUE if context.stopping else Step.DONE
 
     async def _keep_upload(self, context: _Context, until_ms: int | None) -> None:
         """Keep the upload until `until_ms`, so that the import survives a long outage.

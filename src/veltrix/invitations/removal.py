@@ -14,6 +14,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner, NoProgress
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
@@ -70,18 +71,15 @@ class InvitationRemoval:
             # The event is deleted, so start the delayed job now, without waiting for it to finish.
             await self._jobs.run_now(job, wait_s=0)
 
-    async def step(self, context: JobContext[DeletionParams, NoProgress]) -> int | None:
-        """Delete the last stored block of invitations, unless the event's deletion was refused.
-
-        Return 0 to run the next step immediately, or None if the job is finished.
-        """
+    async def step(self, context: JobContext[DeletionParams, NoProgress]) -> NextStep:
+        """Delete the last stored block of invitations, unless the event's deletion was refused."""
         if await self._queries.event(context.event) is not None:
-            return None
+            return Step.DONE
         deleted = await self.delete_last_block(context)
         if deleted is None:
-            return None
+            return Step.DONE
         context.count("deleted", deleted)
-        return 0
+        return Step.CONTINUE
 
     async def delete_last_block(self, context: AnyJobContext) -> int | None:
         """Delete the event's last block and return its number of invitations, or None if no block is left."""

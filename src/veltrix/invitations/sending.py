@@ -30,6 +30,7 @@ from veltrix.invitations.answers import InvitationAnswers, may_remind
 from veltrix.invitations.delivery import deliveries_of
 from veltrix.invitations.quota import InvitationQuota
 from veltrix.jobs.runner import JobContext, JobKind
+from veltrix.jobs.steps import At, NextStep, Step
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.messaging.mail_backlog import MailBacklog
@@ -134,22 +135,21 @@ class InvitationSender:
         self._webhooks = webhooks
         self.job_kind = JobKind("invitations", SendingParams, SendingProgress, self.step)
 
-    async def step(self, context: _Context) -> int | None:
-        """Send the next mails of one block, and return when the next step is due (0 means immediately).
+    async def step(self, context: _Context) -> NextStep:
+        """Send the next mails of one block.
 
-        Return None if the job is finished. Unless it mails a cancellation, it also ends once the event no
-        longer takes registrations.
+        Unless it mails a cancellation, the job ends once the event no longer takes registrations.
         """
         params, progress = context.params, context.progress
         event = (await self._event_cache.latest(context.event)).event
         first = progress.next_number or params.first
         block = await self._store.block_of(event.organizer, event.id, first) if first <= params.last else None
         if block is None or (closed_reason(event, self._clock.now_ms()) and not params.is_cancellation):
-            return None
+            return Step.DONE
         if wait_ms := await self._backlog.wait_ms(
             event.organizer, NoticeKind.EVENT_INVITATION, progress.last_action
         ):
-            return self._clock.now_ms() + wait_ms
+            return At(self._clock.now_ms() + wait_ms)
         due = await self._due_invitations(context, event, block, first)
         address_hashes = [
             email_hashes(self._links.signer, event.organizer, invitation.email)[0] for invitation in due
@@ -170,12 +170,12 @@ class InvitationSender:
             await self._send(context, event, block, batch, suppressed)
         if len(batch) < len(sendable):
             progress.next_number = sendable[len(batch)].number
-            return self._quota.next_day_ms()
+            return At(self._quota.next_day_ms())
         reached_step_limit = len(due) == limits.INVITATIONS_PER_STEP
         progress.next_number = due[-1].number + 1 if reached_step_limit else first_of_next_block(first)
         if progress.next_number > params.last:
-            return None
-        return self._clock.now_ms() + _PAUSE_MS if batch else 0
+            return Step.DONE
+        return At(self._clock.now_ms() + _PAUSE_MS) if batch else Step.CONTINUE
 
     async def _due_invitations(
         self, context: _Context, event: Event, block: Block, first: int

@@ -29,6 +29,7 @@ from veltrix.invoices.operations import InvoiceOperations
 from veltrix.invoices.pdf import InvoiceRenderInput, render_pdfs
 from veltrix.jobs.files import ANY_EVENT, ArchiveBuffer, TemporaryFiles
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.organizers.bulk.job_operations import AccountingProgress, JobOut, job_created
 from veltrix.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.ports.access import ApiKey, Scope
@@ -95,11 +96,8 @@ class AccountingExport:
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
 
-    async def step(self, context: _Context) -> int | None:
-        """Write the whole export in one step, which another process repeats if this process dies.
-
-        Return None when finished, or 0 to retry immediately because another month was closed meanwhile.
-        """
+    async def step(self, context: _Context) -> NextStep:
+        """Write the whole export in one step, which another process repeats if this process dies."""
         params = context.params
         progress = context.progress
         language = language_of(context.job.language)
@@ -107,7 +105,7 @@ class AccountingExport:
         # Reading a past month also closes it. The job is throttled, so that it does not delay requests.
         books = await self._reader.read(context.organizer, params.month, context.throttle)
         if books is None:
-            return 0
+            return Step.CONTINUE
         report = books.report
         context.job.done, context.job.total = 0, len(report.documents)
         # The job's progress also carries a summary for the organizer: tax totals, and what is still open.
@@ -133,7 +131,7 @@ class AccountingExport:
             progress.file = await self._files.write(
                 context.organizer, ANY_EVENT, name, content_type, content, erasures
             )
-        return None
+        return Step.DONE
 
     async def _archive(
         self, context: _Context, documents: Sequence[ReportDocument], workbook: bytes

@@ -33,6 +33,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id, partition_of
 from veltrix.jobs.due_work import INTERNAL, Retries, problem_code
 from veltrix.jobs.stalls import WorkKind
+from veltrix.jobs.steps import At, NextStep, Step
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.documents import Documents
@@ -53,9 +54,6 @@ _EXPIRY_BATCH: Final = 500
 _EVENT_DELETED_CODES: Final = ("unknown_event", "unknown_series")
 _PERSONAL_FILTERS: Final = ("q", "answer")
 
-PREVIEWED: Final = -1
-"""Returned by a step that has computed the job's preview. The job then waits until `begin` is called."""
-
 
 class JobStatus(StrEnum):
     """The status of a job. In `preview`, the job waits for the organizer's confirmation."""
@@ -75,8 +73,8 @@ class Job(msgspec.Struct):
     """The stored state of a job."""
 
     kind: str
-    order: dict[str, Any]
-    """The job's parameters as JSON. Unrelated to ticket orders."""
+    params: dict[str, Any] = msgspec.field(name="order")
+    """The job's parameters as JSON."""
     by: str
     """The id of the API key that started the job. `scopes`, `name` and `events` are copied from that key."""
     scopes: list[Scope]
@@ -172,10 +170,7 @@ class JobKind(Generic[_Params, _Progress]):
     """A struct, or a union of tagged structs."""
     progress_type: type[_Progress]
     """A struct whose defaults are the initial progress."""
-    step: Callable[[JobContext[_Params, _Progress]], Awaitable[int | None]]
-    """Runs one step. Returns the time of the next step in ms, 0 for immediately, None if the job is
-    finished, or `PREVIEWED`.
-    """
+    step: Callable[[JobContext[_Params, _Progress]], Awaitable[NextStep]]
     indivisible: bool = False
     """Whether a partial run leaves an inconsistent state, as in a rebooking.
 
@@ -184,7 +179,7 @@ class JobKind(Generic[_Params, _Progress]):
 
     def params_of(self, job: Job) -> _Params:
         """Decode the job's params. Raises `msgspec.ValidationError`."""
-        params: _Params = msgspec.convert(job.order, self.params_type)
+        params: _Params = msgspec.convert(job.params, self.params_type)
         return params
 
     def progress_of(self, job: Job) -> _Progress:
@@ -201,7 +196,7 @@ class JobKind(Generic[_Params, _Progress]):
             return not saved_job.state
         return not saved_job.done or error.code in _EVENT_DELETED_CODES
 
-    async def run_step(self, context: JobContext[_Params, _Progress]) -> int | None:
+    async def run_step(self, context: JobContext[_Params, _Progress]) -> NextStep:
         """Run one step and store its progress in `context.job`, preserving fields of newer releases."""
         try:
             return await self.step(context)
@@ -213,8 +208,8 @@ class JobKind(Generic[_Params, _Progress]):
 
 def _delete_search_terms(job: Job) -> None:
     """Remove the search terms from the params of a job that has ended, because they may contain a name."""
-    if filters := job.order.get("people"):
-        job.order["people"] = {name: text for name, text in filters.items() if name not in _PERSONAL_FILTERS}
+    if filters := job.params.get("people"):
+        job.params["people"] = {name: text for name, text in filters.items() if name not in _PERSONAL_FILTERS}
 
 
 class JobRunner:
@@ -326,7 +321,7 @@ class JobRunner:
             now_ms = self._clock.now_ms()
             job.begun, job.status, job.done = True, JobStatus.WAITING, 0
             if quiet:
-                job.order["quiet"] = True
+                job.params["quiet"] = True
             begun = await self.records.change(record, job, due_ms=now_ms, expires_ms=0)
             if begun is not None:
                 self._wake.set()
@@ -540,22 +535,22 @@ class JobRunner:
         return None
 
     async def _save_step(
-        self, record: Record[Job], context: AnyJobContext, due_ms: int | None, *, is_last_in_slice: bool
+        self, record: Record[Job], context: AnyJobContext, next_step: NextStep, *, is_last_in_slice: bool
     ) -> Record[Job] | None:
         """Save a step that succeeded."""
         job = context.job
         if job.problem:
             await self._retries.record_success(record.document)
         job.attempts, job.ahead, job.problem = 0, 0, ""
-        if due_ms is None:
+        if next_step is Step.DONE:
             return await self._save(record, job, JobStatus.DONE)
         if context.stopping:
             return await self._save(record, job, JobStatus.STOPPED)
-        if due_ms == PREVIEWED:
+        if next_step is Step.PREVIEWED:
             return await self._save(record, job, JobStatus.PREVIEW)
-        if due_ms or is_last_in_slice:
-            return await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
-        return await self._save(record, job, JobStatus.RUNNING)
+        if isinstance(next_step, At):
+            return await self._save(record, job, JobStatus.WAITING, due_ms=next_step.due_ms)
+        return await self._save(record, job, JobStatus.WAITING if is_last_in_slice else JobStatus.RUNNING)
 
     async def _renew_lease(self, record: Record[Job], context: AnyJobContext) -> Record[Job] | None:
         """Renew the lease during a long step, and publish the progress. None if another process has claimed

@@ -30,6 +30,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import Addressee, all_addressees
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus
+from veltrix.jobs.steps import At, NextStep, Step
 from veltrix.messaging.mail_backlog import MailBacklog
 from veltrix.messaging.message_schemas import (
     Message,
@@ -219,31 +220,27 @@ class MessageSender:
         )
         return 0 if job is None else max(0, job.value.total - job.value.done)
 
-    async def step(self, context: _Context) -> int | None:
-        """Run one step of the job: wait until the message is due, begin sending, or send the next batch.
-
-        Return the time of the next step in epoch ms, 0 to continue immediately, or None if the job is
-        finished. The methods that implement the steps return the same values.
-        """
-        next_ms = await self._step(context, await self._barriers.get(context.organizer, context.id))
-        if next_ms is None:
+    async def step(self, context: _Context) -> NextStep:
+        """Run one step of the job: wait until the message is due, begin sending, or send the next batch."""
+        next_step = await self._step(context, await self._barriers.get(context.organizer, context.id))
+        if next_step is Step.DONE:
             await self._barriers.remove(context.organizer, context.id)
         else:
             await self._barriers.renew(context.organizer, context.id)
-        return next_ms
+        return next_step
 
-    async def _step(self, context: _Context, barrier: Barrier | None) -> int | None:
+    async def _step(self, context: _Context, barrier: Barrier | None) -> NextStep:
         params = context.params
         record = await self.records.get(context.organizer, params.message)
         if record is None or record.value.turn < params.turn:
             return self._wait_until_saved(context)
         if record.value.turn > params.turn:  # the message was edited after this job was started
-            return None
+            return Step.DONE
         event = (await self._event_cache.find(context.event)).event
         if record.value.status is MessageStatus.SCHEDULED:
             return await self._begin(context, record, event, barrier)
         if record.value.status is not MessageStatus.SENDING:
-            return None
+            return Step.DONE
         if record.value.body.earlier and _is_cancelled_since(record.value, event):
             return await self._finish(record, "cancelled")
         is_behind, changed_ms = (
@@ -257,7 +254,7 @@ class MessageSender:
             # Count the registrations early, so that the API can report them as waiting.
             if not (context.job.total or record.value.body.earlier):
                 context.job.total = len(await self._registration_ids(event, record.value))
-            return self._ports.clock.now_ms() + wait_ms
+            return At(self._ports.clock.now_ms() + wait_ms)
         # `body.earlier` lists past events whose attendees get the message, instead of this event's attendees.
         if record.value.body.earlier:
             return await self._send_past_attendee_batch(context, record, event)
@@ -284,15 +281,19 @@ class MessageSender:
                         changes_ms.append(min(event.changed_ms, self._ports.clock.now_ms()))
         return is_behind, min(changes_ms, default=0)
 
-    def _wait_until_saved(self, context: _Context) -> int | None:
+    def _wait_until_saved(self, context: _Context) -> NextStep:
         """Poll for a message that is still being saved. Give up eventually, because the saving process may
         have died."""
         context.progress.polls += 1
-        return self._ports.clock.now_ms() + _PAUSE_MS if context.progress.polls < _SAVE_POLLS_MAX else None
+        return (
+            At(self._ports.clock.now_ms() + _PAUSE_MS)
+            if context.progress.polls < _SAVE_POLLS_MAX
+            else Step.DONE
+        )
 
     async def _begin(
         self, context: _Context, record: Record[Message], event: Event, barrier: Barrier | None
-    ) -> int | None:
+    ) -> NextStep:
         """Hand the text to the notification service once the message is due, unless it has become
         obsolete."""
         message = record.value
@@ -311,11 +312,11 @@ class MessageSender:
         if send.when is When.BEFORE_START and event.spec.has_begun(now_ms):
             return await self._finish(record, "late")
         if message.is_missed(event):
-            return None if await self.records.change(record, message.as_missed()) else now_ms
+            return Step.DONE if await self.records.change(record, message.as_missed()) else At(now_ms)
         if due_ms > now_ms:
             if barrier is not None:  # the event was moved after an interrupted step
                 await self._barriers.remove(context.organizer, context.id)
-            return self._next_check_ms(due_ms)
+            return At(self._next_check_ms(due_ms))
         text_action_number = await self._queue_text(record, event)
         sending = msgspec.structs.replace(
             message, status=MessageStatus.SENDING, number=text_action_number, began_ms=now_ms
@@ -324,7 +325,7 @@ class MessageSender:
             current = await self.records.get(event.organizer, record.id)
             if current is None or current.value.number != text_action_number:
                 await self._notification.notification_settings.forget_payload(text_action_number)
-        return now_ms
+        return At(now_ms)
 
     async def _queue_text(self, record: Record[Message], event: Event) -> int:
         """Store the encrypted text in an admin action, and return the action's number."""
@@ -357,7 +358,7 @@ class MessageSender:
 
     async def _send_batch(
         self, context: _Context, record: Record[Message], event: Event, created_ms: int
-    ) -> int | None:
+    ) -> NextStep:
         """Send the message to the next batch of registrations, and double the batch size up to a limit."""
         progress = context.progress
         message = record.value
@@ -409,19 +410,19 @@ class MessageSender:
             created_ms=created_ms,
         )
         progress.portion = min(2 * batch_size, limits.MESSAGE_PORTION_MAX)
-        return self._ports.clock.now_ms() + _PAUSE_MS
+        return At(self._ports.clock.now_ms() + _PAUSE_MS)
 
-    async def _next_date(self, context: _Context, record: Record[Message]) -> int | None:
+    async def _next_date(self, context: _Context, record: Record[Message]) -> NextStep:
         """Continue with the next date of a recurring event, or finish if none is left."""
         progress = context.progress
         if len(progress.dates) <= 1:
             return await self._finish(record)
         progress.dates, progress.last_arrival = progress.dates[1:], UNSET
-        return 0
+        return Step.CONTINUE
 
     async def _send_past_attendee_batch(
         self, context: _Context, record: Record[Message], event: Event
-    ) -> int | None:
+    ) -> NextStep:
         """Send the message to the next batch of past attendees, one event after the other."""
         progress = context.progress
         message = record.value
@@ -435,7 +436,7 @@ class MessageSender:
         batch = opted_in_ids[start : start + (progress.portion or limits.MESSAGE_PORTION_MIN)]
         if not batch:
             progress.event_index, progress.last_arrival = event_index + 1, -1
-            return 0
+            return Step.CONTINUE
         cached_event = await self._event_cache.find(event.id)
         attendees = list[OptedInContact]()
         for offset in range(0, len(batch), limits.PAST_ATTENDEES_BATCH_SIZE):
@@ -457,9 +458,9 @@ class MessageSender:
                 event, notice_filter, target=str(message.number), addresses=recipients
             )
         progress.portion = min(2 * len(batch), limits.MESSAGE_PORTION_MAX)
-        return self._ports.clock.now_ms() + _PAUSE_MS
+        return At(self._ports.clock.now_ms() + _PAUSE_MS)
 
-    async def _finish(self, record: Record[Message], stop_reason: str = "") -> int | None:
+    async def _finish(self, record: Record[Message], stop_reason: str = "") -> NextStep:
         """Mark the message as sent or stopped, with the number of its recipients."""
         message = record.value
         now_ms = self._ports.clock.now_ms()
@@ -472,7 +473,7 @@ class MessageSender:
             people=sum(status_counts.values()),
         )
         # `change` returns None after a concurrent write. The step is then repeated.
-        return None if await self.records.change(record, ended) else now_ms
+        return Step.DONE if await self.records.change(record, ended) else At(now_ms)
 
     async def _backlog_wait_ms(self, context: _Context, *, is_awaited: bool) -> int:
         progress = context.progress

@@ -29,6 +29,7 @@ from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.stalls import WorkKind
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.organizers.record_copies import RecordCopier
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import EventView, Filter
@@ -266,17 +267,14 @@ class OccurrenceGenerator:
 
         await self._store.update(organizer, series_id, changed, self._clock.now_ms())
 
-    async def step(self, context: _Context) -> int | None:
-        """Create the events of the next batch of occurrences, or prune if requested once no batch is left.
-
-        Return 0 to have the next step run at once, or None when the job is done.
-        """
+    async def step(self, context: _Context) -> NextStep:
+        """Create the events of the next batch of occurrences, or prune if requested once no batch is left."""
         series_id = context.params.series
         job = context.job
         try:
             series = (await self._store.find(context.organizer, series_id)).value
         except Problem:  # it was deleted
-            return None
+            return Step.DONE
         tried = set(context.progress.tried)
         now_ms = self._clock.now_ms()
         pending = [
@@ -296,10 +294,10 @@ class OccurrenceGenerator:
                 context.organizer, series_id, attempted, last=len(attempted) == len(pending)
             )
             context.progress.tried = sorted(tried | {occurrence.number for occurrence in attempted})
-            return 0
+            return Step.CONTINUE
         if context.params.prune:
             await self._prune(context, series_id, series)
-        return None
+        return Step.DONE
 
     async def _prune(self, context: _Context, series_id: str, series: Series) -> None:
         """Delete the occurrences that are no longer in the recurrence. Those with registrations are only

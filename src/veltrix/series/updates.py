@@ -30,6 +30,7 @@ from veltrix.domain.rescheduling import time_between
 from veltrix.domain.validation.event import check_spec
 from veltrix.events.copies import body_of_spec, moved_body, spec_of_body
 from veltrix.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, JobKind, JobRunner
+from veltrix.jobs.steps import At, NextStep, Step
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.message_barriers import MessageBarriers
 from veltrix.ports.paging import registration_pages
@@ -103,7 +104,7 @@ async def running_update(jobs: JobRunner, organizer: str, series_id: str) -> str
     for record in await jobs.records.page(organizer, _RECENT_JOBS, about=series_id):
         if record.value.status not in FINAL_JOB_STATUSES:
             # `Job.order` holds the job's params.
-            return msgspec.convert(record.value.order, SeriesUpdateParams).event
+            return msgspec.convert(record.value.params, SeriesUpdateParams).event
     return ""
 
 
@@ -346,11 +347,8 @@ class SeriesUpdates:
                 new_times[occurrence.event] = moved
         return new_times
 
-    async def step(self, context: UpdateContext) -> int | None:
-        """Update the series itself, then its occurrences in batches, and finally notify the attendees.
-
-        Return 0 to continue at once, a timestamp to wait for earlier updates, or None when the job is done.
-        """
+    async def step(self, context: UpdateContext) -> NextStep:
+        """Update the series itself, then its occurrences in batches, and finally notify the attendees."""
         params, progress, job = context.params, context.progress, context.job
         series = (await self._store.find(context.organizer, params.series)).value
         if not progress.begun:
@@ -359,7 +357,7 @@ class SeriesUpdates:
             if params.queued is not UNSET:
                 record = await self._jobs.records.get(context.organizer, context.id)
                 if record and await self._pending_updates(context.organizer, params.series, record.position):
-                    return self._clock.now_ms() + _QUEUE_POLL_MS
+                    return At(self._clock.now_ms() + _QUEUE_POLL_MS)
                 _, affected = await self.find_affected(
                     context.organizer, params.series, params.event, params.what
                 )
@@ -370,12 +368,12 @@ class SeriesUpdates:
                 progress.new_times = await self.new_times(
                     context.organizer, params.series, params.event, times, params.overwritten
                 )
-                return 0  # store them first, so that a repeated step moves nothing twice
+                return Step.CONTINUE  # store them first, so that a repeated step moves nothing twice
             if params.merge_base:
                 progress.own_fields = await self._own_fields(context, series)
             await self._update_series(context, series)
             progress.begun, progress.previous_starts = True, dict(params.previous_starts or {})
-            return 0
+            return Step.CONTINUE
         numbers = params.occurrences if progress.occurrences is UNSET else progress.occurrences
         remaining = (params.merged_occurrences or numbers)[job.done :]
         for number in remaining[: limits.SERIES_CHUNK]:
@@ -389,13 +387,13 @@ class SeriesUpdates:
                 else "changed"
             )
         if remaining:
-            return 0
+            return Step.CONTINUE
         notifies = params.what is What.CANCEL or params.notify or NOTIFIED_FIELDS & set(params.fields)
         if notifies and (params.announcement or {}).get("notify", True) is not False:
             if await self._follows_message(context):
-                return self._clock.now_ms() + _QUEUE_POLL_MS
+                return At(self._clock.now_ms() + _QUEUE_POLL_MS)
             await self._recipients.notify(context, series)
-        return None
+        return Step.DONE
 
     async def _own_fields(self, context: UpdateContext, series: Series) -> dict[str, list[str]]:
         params = context.params

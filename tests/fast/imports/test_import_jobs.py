@@ -85,10 +85,11 @@ async def test_job_retried_after_a_crash_registers_nobody_twice(monkeypatch):
         kind = jobs.kinds["import"]
 
         async def crash_once(context):
-            await kind.step(context)
+            next_step = await kind.step(context)
             if context.job.begun and pending_crashes:
                 pending_crashes.pop()
                 raise RuntimeError("the process dies before the step is saved")
+            return next_step
 
         jobs.register(replace(kind, step=crash_once))
         finished, _ = await run_bulk_job(platform, response.json())

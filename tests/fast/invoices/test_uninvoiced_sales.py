@@ -18,7 +18,20 @@ def charge(amount_minor, tax_bp, pot=Pot.PRICE):
 
 
 def entry(amount_minor, origin, target, kind=EntryKind.ALLOCATION):
-    return Entry("ada", kind, "pay_1", "ada", MoneySource.BY_HAND, amount_minor, *origin, *target, DAY)
+    (from_pot, from_seat), (to_pot, to_seat) = origin, target
+    return Entry(
+        order="ada",
+        kind=kind,
+        payment="pay_1",
+        payer="ada",
+        source=MoneySource.BY_HAND,
+        amount_minor=amount_minor,
+        from_pot=from_pot,
+        from_seat=from_seat,
+        to_pot=to_pot,
+        to_seat=to_seat,
+        day=DAY,
+    )
 
 
 def sales_per_step(*steps):

@@ -27,6 +27,7 @@ from tests.support.slots import MUSEUM, slot_order_body
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobStatus
 from veltrix.jobs.stalls import WorkKind
+from veltrix.jobs.steps import Step
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.errors import Unavailable
 
@@ -267,9 +268,9 @@ async def test_every_kind_of_job_outlasts_an_outage(name):
             if not job_ids:
                 job_ids.append(context.id)
                 await platform.stop_processing()
-            if (due_ms := await kind.step(context)) is None:
+            if (next_step := await kind.step(context)) is Step.DONE:
                 raise Unavailable("the store is down")
-            return due_ms
+            return next_step
 
         jobs.register(replace(kind, step=interrupted_step))
         await request

@@ -1,7 +1,6 @@
 """Tests of the background job runner: crash recovery, retries, idempotency and stopping.
 
-A job runs in steps, and its progress is saved after each. A step returns when the next one is due (0 for at
-once), or None when the job is done. A stored job has its params in `order` and its progress in `state`. Most
+A job runs in steps, and its progress is saved after each. A stored job has its progress in `state`. Most
 tests need no command processor (`deciding=False`).
 """
 
@@ -19,6 +18,7 @@ from tests.support.platform import running_platform, until
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobKind, JobRunner, JobStatus
 from veltrix.jobs.stalls import WorkKind
+from veltrix.jobs.steps import Step
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import Unavailable
 from veltrix.web.problems import Problem
@@ -67,7 +67,7 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
                 await asyncio.Event().wait()
             context.progress.next = number + 1
             context.count("seen")
-            return None if number == 4 else 0
+            return Step.DONE if number == 4 else Step.CONTINUE
 
         return step
 
@@ -120,7 +120,7 @@ async def test_a_job_is_stopped_between_steps_and_keeps_its_progress():
         step_started.set()
         await release_step.wait()
         context.count("seen")
-        return 0
+        return Step.CONTINUE
 
     async with running_platform(deciding=False) as platform:
         jobs = platform.service.jobs
@@ -227,10 +227,10 @@ async def test_failed_job_saves_progress_and_keeps_fields_from_newer_releases(mo
     async with running_platform(deciding=False) as platform:
         jobs = platform.service.jobs
         order = {"size": 1, "newer": True}
-        job_id = await store_raw_job(jobs, order=order, state={"next": 3, "newer": [1]})
+        job_id = await store_raw_job(jobs, params=order, state={"next": 3, "newer": [1]})
         jobs.register(job_kind_with_step(step))
         job = await wait_for_job_end(jobs, job_id)
-        assert (job.status, job.order, job.state) == (JobStatus.FAILED, order, {"newer": [1]})
+        assert (job.status, job.params, job.state) == (JobStatus.FAILED, order, {"newer": [1]})
 
 
 @in_simulated_time
@@ -239,10 +239,11 @@ async def test_a_job_with_unreadable_params_is_stalled_until_it_is_stopped():
 
     async def step(context):
         steps.append(context)
+        return Step.DONE
 
     async with simulated_platform() as platform:
         jobs = platform.service.jobs
-        job_id = await store_raw_job(jobs, order={"size": "large"})
+        job_id = await store_raw_job(jobs, params={"size": "large"})
         jobs.register(job_kind_with_step(step))
         await advance_hours(hours=1)
         job = (await jobs.records.get("acme", job_id)).value
@@ -264,7 +265,7 @@ async def test_job_failing_halfway_is_reported_as_stalled_and_later_resumes(erro
         if context.job.done and errors:
             raise error
         context.count("seen")
-        return 0 if context.job.done < 2 else None
+        return Step.CONTINUE if context.job.done < 2 else Step.DONE
 
     async with simulated_platform() as platform:
         jobs = platform.service.jobs
@@ -292,6 +293,7 @@ async def test_job_that_keeps_crashing_is_marked_failing_and_retried_after_backo
 
     async def step(context):
         steps.append(context.job.problem)
+        return Step.DONE
 
     async with simulated_platform() as platform:
         jobs = platform.service.jobs
@@ -310,7 +312,7 @@ async def test_a_job_finishes_whichever_write_loses_its_answer(write_number, is_
     async def step(context):
         await asyncio.sleep(1.5 * limits.JOB_RENEW_S)
         context.count("seen")
-        return None if context.job.done == 3 else 0
+        return Step.DONE if context.job.done == 3 else Step.CONTINUE
 
     async with simulated_platform() as platform:
         jobs = platform.service.jobs
@@ -338,6 +340,7 @@ async def test_organizers_take_turns_however_many_jobs_one_has_queued():
     async def step(context):
         started.append(context.organizer)
         await asyncio.sleep(1)
+        return Step.DONE
 
     async with running_platform(deciding=False) as platform:
         base = platform.service.foundation

@@ -123,7 +123,7 @@ class Shop:
         """
         for record in await self._jobs.due(now_ms + SETTLED_HORIZON_MS, sys.maxsize):
             job = record.value
-            if job.kind != "address" or await ledger.decision(job.order["command"]) is not None:
+            if job.kind != "address" or await ledger.decision(job.params["command"]) is not None:
                 return True
         return False
 

@@ -31,7 +31,8 @@ from veltrix.domain.rules.bridge.versions import rules_for_refund
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import granted_refund_minor, remainder_refund_minor, statement_of
 from veltrix.jobs.api_requests import JobApiClient
-from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.steps import At, NextStep, Step
 from veltrix.messaging.message_schemas import Texts, validate_message_texts
 from veltrix.organizers.bulk import ticket_discontinuation
 from veltrix.organizers.bulk.job_operations import JobOut, job_created
@@ -362,18 +363,16 @@ class BulkActions:
         self._discontinuation = discontinuation
         self.job_kind = JobKind("action", ActionParams, ActionProgress, self.step)
 
-    async def step(self, context: _Context) -> int | None:
+    async def step(self, context: _Context) -> NextStep:
         """Run one step of the job: select the registrations first, then process one chunk per step.
 
         A chunk's requests are saved one step before they are sent, so that a retry sends the same requests.
-        Return the time of the next step (0 for immediately), `PREVIEWED` to wait for `beginJob`, or None when
-        done.
         """
         params, progress = context.params, context.progress
         if not context.job.begun:
             outcome = await self._select(context)
             context.job.begun = params.at_once
-            return 0 if context.job.begun else outcome
+            return Step.CONTINUE if context.job.begun else outcome
         if not progress.started:
             progress.started = True
             self._reports.reset(context)
@@ -382,7 +381,7 @@ class BulkActions:
                 context, params.category, params.people, params.message
             )
             if resume_ms is not None:
-                return resume_ms
+                return At(resume_ms)
         batched = params.action in _BATCHED_ACTIONS
         plans, progress.plan = progress.plan, UNSET
         if batched:
@@ -396,10 +395,10 @@ class BulkActions:
 
             await self._reports.add(context, await asyncio.gather(*map(execute_limited, plans)))
         if context.job.done >= context.job.total:
-            return None
+            return Step.DONE
         if not batched:
             progress.plan = await self._plan_chunk(context)
-        return 0
+        return Step.CONTINUE
 
     async def _apply_batched(self, context: _Context) -> list[ItemResult]:
         """Tag the next chunk, or send its tickets, with one write. Idempotent."""
@@ -428,7 +427,7 @@ class BulkActions:
             for registration_id, _, registration in chunk
         ]
 
-    async def _select(self, context: _Context) -> int:
+    async def _select(self, context: _Context) -> NextStep:
         """Store the selected registrations with their versions, and the amounts for the preview."""
         cached_event = await self._event_cache.latest(context.event)  # it may just have been cancelled
         params = context.params
@@ -475,7 +474,7 @@ class BulkActions:
                 context, [ItemResult(SELECTED, registration_id) for registration_id, _ in rows]
             )
         context.job.done, context.job.total = 0, len(selection)
-        return PREVIEWED
+        return Step.PREVIEWED
 
     async def _refunds_to_retry(
         self, params: ActionParams, event: Event, registration: Registration

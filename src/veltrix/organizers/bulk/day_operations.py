@@ -34,6 +34,7 @@ from veltrix.domain.statement import remainder_refund_minor, statement_of, with_
 from veltrix.domain.validation.event import Fault
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.organizers.bulk.actions import OnlineRefundProblems
 from veltrix.organizers.bulk.slot_operations import SlotCancellationParams, SlotOperations
@@ -272,11 +273,10 @@ class DayOperations:
             raise Problem("not_found")
         return cached_event, day
 
-    async def step(self, context: JobContext[DayRefundParams, DayRefundProgress]) -> int | None:
+    async def step(self, context: JobContext[DayRefundParams, DayRefundProgress]) -> NextStep:
         """Cancel the day in the first step, and lower the prices of one page of orders in each later step.
 
-        Return 0 to run the next step immediately, or None when the job is done. A ticket that is transferred
-        meanwhile moves to a newer registration, so it is not missed.
+        A ticket that is transferred meanwhile moves to a newer registration, so it is not missed.
         """
         day_key = context.params.day
         progress = context.progress
@@ -287,17 +287,17 @@ class DayOperations:
             ):
                 raise Problem("unavailable")
             progress.cancelled = True
-            return 0
+            return Step.CONTINUE
         await self._queries.sync_reads()  # a stale read would end the job before its work is done
         view = await self._queries.event(context.event)
         day = None if view is None else view.event.spec.day(day_key)
         if view is None or day is None or day.refund is None:  # the cancellation was refused
-            return None
+            return Step.DONE
         # Let waiting requests run before this background work.
         await context.throttle()
         page = await self._queries.registrations(Filter(context.event, ACTIVE), progress.after, _PAGE_SIZE)
         if not page:
-            return None
+            return Step.DONE
         commands = [
             RefundDay(registration.id, day_key)
             for registration in page
@@ -306,7 +306,7 @@ class DayOperations:
         await self._system_commands.submit_all(cached_event, commands)
         context.count("done", len(commands))
         progress.after = page[-1].arrival
-        return 0
+        return Step.CONTINUE
 
 
 def _needs_cancellation_job(spec: EventSpec, day: str) -> bool:

@@ -16,6 +16,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.orders.registration import Registration
 from veltrix.jobs.files import FileProgress, TemporaryFiles
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.organizers.bulk.job_operations import JobOut, job_created
 from veltrix.ports.access import ApiKey, Scope
@@ -117,8 +118,8 @@ class ExportJobs:
         job = await self._jobs.wait_for(started_job, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
 
-    async def step(self, context: JobContext[ExportBody, FileProgress]) -> int | None:
-        """Write the whole file and return None, which ends the job. After a crash, the export starts over."""
+    async def step(self, context: JobContext[ExportBody, FileProgress]) -> NextStep:
+        """Write the whole file. After a crash, the export starts over."""
         body = context.params
         cached_event = await self._event_cache.latest(context.event)
         ids = await select_registration_ids(self._people, self._signer, cached_event.event, body.people)
@@ -146,4 +147,4 @@ class ExportJobs:
                 cached_event, pages(), body.by, body.format, metadata_keys, context.job.language
             ),
         )
-        return None
+        return Step.DONE

@@ -173,7 +173,7 @@ def job_created(record: Record[Job], language: str) -> Created[JobOut]:
 def job_out(record: Record[Job], language: str) -> JobOut:
     """Convert a stored job to its API representation.
 
-    `job.order` holds the job's parameters, and `job.ahead` counts items that are processed but not yet saved.
+    `job.ahead` counts items that are processed but not yet saved.
     """
     job, document = record.value, record.document
     progress = msgspec.convert(job.state, _PublicProgress)
@@ -181,7 +181,7 @@ def job_out(record: Record[Job], language: str) -> JobOut:
     return JobOut(
         id=record.id,
         kind=job.kind,
-        order=job.order,
+        order=job.params,
         event=document.event or None,
         status=job.status.value,
         begun=job.begun,

@@ -46,6 +46,7 @@ from veltrix.domain.validation.event import Fault, check_entered_draw, check_per
 from veltrix.events.operations import OccurrenceListener, edited_occurrence, has_ended_finally
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.steps import At, NextStep, Step
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.messaging.message_sending import MessageSender
 from veltrix.organizers.bulk.moved_times import cancellation_hours, first_earlier_opening_ms, moved_times
@@ -337,12 +338,8 @@ class RescheduleOperations:
             impact.payment_deadlines += rescheduled_order(event, order) != order
             impact.refund_minor += granted_refund_minor(cancelled_event, order) if offers_refund else 0
 
-    async def step(self, context: JobContext[RescheduleParams, RescheduleProgress]) -> int | None:
-        """Wait until the event has been rescheduled, then update one page of orders per step.
-
-        Return the time of the next step (0 for immediately), or None if the job is done or has given up
-        waiting.
-        """
+    async def step(self, context: JobContext[RescheduleParams, RescheduleProgress]) -> NextStep:
+        """Wait until the event has been rescheduled, then update one page of orders per step."""
         progress = context.progress
         # Let waiting requests run before this background work.
         await context.throttle()
@@ -351,15 +348,15 @@ class RescheduleOperations:
         if cached_event.event.moves.rescheduled_ms == context.params.previous_ms:
             progress.waits += 1
             return (
-                self._clock.now_ms() + (_FIRST_WAIT_MS << (progress.waits - 1))
+                At(self._clock.now_ms() + (_FIRST_WAIT_MS << (progress.waits - 1)))
                 if progress.waits <= _WAITS_MAX
-                else None
+                else Step.DONE
             )
         if progress.after < 0:
             await self._messages.set_aside_missed(cached_event.event)
         page = await self._queries.registrations(Filter(context.event, SEATED), progress.after, _PAGE_SIZE)
         if not page:
-            return None
+            return Step.DONE
         commands = [
             FollowEvent(order.id, cached_event.event.version)
             for order in page
@@ -368,7 +365,7 @@ class RescheduleOperations:
         await self._system_commands.submit_all(cached_event, commands)
         context.count("done", len(commands))
         progress.after = page[-1].arrival
-        return 0
+        return Step.CONTINUE
 
 
 def _validate_new_times(event: Event, body: RescheduleBody, now_ms: int) -> EventSpec:

@@ -30,6 +30,7 @@ from veltrix.domain.slots.schedule import closed_slots, overlapping_slots, ticke
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.encoding.encryption import PersonalData
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import EventView, Filter, Queries
@@ -190,11 +191,8 @@ class SlotOperations:
         cached_event = await self._event_cache.find(event_id)
         return await self._system_commands.submit_one(cached_event, ChangeEvent(spec, event.version))
 
-    async def step(self, context: JobContext[SlotCancellationParams, SlotCancellationProgress]) -> int | None:
-        """Close the slots in the first step, and cancel one page of bookings in each later step.
-
-        Return 0 to run the next step immediately, or None when the job is done.
-        """
+    async def step(self, context: JobContext[SlotCancellationParams, SlotCancellationProgress]) -> NextStep:
+        """Close the slots in the first step, and cancel one page of bookings in each later step."""
         params = context.params
         progress = context.progress
         submit = self._system_commands.submit_named
@@ -206,13 +204,13 @@ class SlotOperations:
             if is_day_pending or not await self._close(context.event, params.slots):
                 raise Problem("unavailable")
             progress.closed = True
-            return 0
+            return Step.CONTINUE
         # Let waiting requests run before this background work.
         await context.throttle()
         event = (await self._view(context.event)).event
         page = await self._queries.registrations(Filter(event.id, ACTIVE), progress.after, _PAGE_SIZE)
         if not page or finished_refusal(event):
-            return None
+            return Step.DONE
         cancellations = [
             (registration, command)
             for registration in page
@@ -234,7 +232,7 @@ class SlotOperations:
         # After cancellations the same page is read again, because its orders may have more affected tickets.
         if not cancellations:
             progress.after = page[-1].arrival
-        return 0
+        return Step.CONTINUE
 
 
 def _with_closed_slots(item: ProgrammeItem, keys: Collection[str]) -> ProgrammeItem:

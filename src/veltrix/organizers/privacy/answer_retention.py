@@ -35,6 +35,7 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import KEY_SEPARATOR
 from veltrix.encoding.encryption import Person
 from veltrix.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.organizers.privacy.key_rotation import KeyRotation
@@ -162,8 +163,8 @@ class AnswerRetention:
             async for view in find_events(queries, query):
                 yield view.event
 
-    async def step(self, context: _Context) -> int | None:
-        """Run one step of the job. Returns 0 to run again at once, or None when the job is finished.
+    async def step(self, context: _Context) -> NextStep:
+        """Run one step of the job.
 
         Each step re-encrypts a page of registrations without answers. The last steps delete the invitations,
         the old keys and the event's files.
@@ -172,7 +173,7 @@ class AnswerRetention:
         progress = context.progress
         due_ms = answers_expire_ms(cached_event.event)
         if due_ms is None or due_ms > self._ports.clock.now_ms():
-            return None  # the organizer has changed the event meanwhile
+            return Step.DONE  # the organizer has changed the event meanwhile
         queries = self._ports.queries
         page = await queries.registrations(Filter(context.event), progress.last_arrival, limits.JOB_CHUNK)
         if page:
@@ -186,9 +187,9 @@ class AnswerRetention:
                     raise Problem("overloaded")  # changed concurrently; the step is retried
                 context.count("done")
             progress.last_arrival = page[-1].arrival
-            return 0
+            return Step.CONTINUE
         if await self._delete_invitations(context) is not None:
-            return 0
+            return Step.CONTINUE
         await self._destroy_unused_keys(cached_event, context)
         organizer = context.organizer
         now_ms = self._ports.clock.now_ms()
@@ -196,7 +197,7 @@ class AnswerRetention:
         await self._completed.add(
             self._completed.new(organizer, context.event, now_ms, now_ms, event=context.event)
         )
-        return None
+        return Step.DONE
 
     async def _strip_answers(
         self,

@@ -14,9 +14,9 @@ from dataclasses import dataclass
 
 from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.payments.online.holdings import PaymentShare, PaymentShareLookup
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord
 from veltrix.payments.online.refunds_legacy import LegacyFailures, is_failure_recorded, still_owed_minor
+from veltrix.payments.online.shares import PaymentShare, PaymentShareLookup
 from veltrix.payments.online.unresolved_refunds import UnresolvedRefundIndex
 from veltrix.ports.payment_provider import RefundState
 from veltrix.records.store import Record
@@ -27,12 +27,12 @@ class FailedRefund:
     """A failed refund, and how much of it is still owed."""
 
     refund: OnlineRefund
-    holding: PaymentShare
+    share: PaymentShare
     """The share of the payment that now contains the refund's money."""
     is_legacy: bool
     """Whether the refund failed in release 0.7.0 or older, which did not record failures in the registration.
 
-    `holding.line.failed_minor` then excludes the refund.
+    `share.line.failed_minor` then excludes the refund.
     """
     owed_minor: int = 0
 
@@ -50,15 +50,15 @@ class FailedRefund:
         A legacy failure is not settled while its registration is on hold and has none of the payment's money:
         after a change of date, the money may still arrive.
         """
-        is_on_hold = self.holding.registration.status is RegistrationStatus.HELD
-        return not self.is_open and not (self.is_legacy and is_on_hold and not self.holding.line.held_minor)
+        is_on_hold = self.share.registration.status is RegistrationStatus.HELD
+        return not self.is_open and not (self.is_legacy and is_on_hold and not self.share.line.held_minor)
 
 
 class FailedRefunds:
     def __init__(
-        self, holdings: PaymentShareLookup, legacy: LegacyFailures, unresolved: UnresolvedRefundIndex
+        self, shares: PaymentShareLookup, legacy: LegacyFailures, unresolved: UnresolvedRefundIndex
     ) -> None:
-        self.holdings = holdings
+        self.shares = shares
         self.legacy = legacy
         self.unresolved = unresolved
 
@@ -74,9 +74,7 @@ class FailedRefunds:
         for refund in reversed(record.value.refunds):
             if refund.state is not RefundState.FAILED:
                 continue
-            share = shares.get(refund.registration) or await self.holdings.load(
-                refund.registration, record.id
-            )
+            share = shares.get(refund.registration) or await self.shares.load(refund.registration, record.id)
             if share is None:
                 continue
             shares[refund.registration] = share
@@ -89,7 +87,7 @@ class FailedRefunds:
             is_legacy = may_be_owed and not is_failure_recorded(share, refund)
             failures.append(FailedRefund(refund, share, is_legacy))
         for share in shares.values():
-            _assign_owed(share, [failure for failure in failures if failure.holding is share])
+            _assign_owed(share, [failure for failure in failures if failure.share is share])
         return failures
 
 

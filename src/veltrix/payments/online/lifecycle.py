@@ -46,7 +46,6 @@ from veltrix.payments.online.books.reversals import reverse_test_payment
 from veltrix.payments.online.books.statements import ProviderStatements
 from veltrix.payments.online.checkout_validity import CheckoutValidity
 from veltrix.payments.online.failed_refunds import FailedRefunds
-from veltrix.payments.online.holdings import PaymentShare, payment_share_of
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.poll_schedule import next_poll_ms
 from veltrix.payments.online.problems import PaymentProblemIndex
@@ -65,6 +64,7 @@ from veltrix.payments.online.refund_takeover import RefundTakeover
 from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.payments.online.refunds_legacy import too_late_minor
 from veltrix.payments.online.requested_polls import RequestedPolls
+from veltrix.payments.online.shares import PaymentShare, payment_share_of
 from veltrix.payments.online.test_mode_cleanup import TestModeCleanup
 from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.payments.online.throttle import Endpoint, ProviderThrottle
@@ -377,7 +377,7 @@ class OnlinePayments:
         now_ms = self._ports.clock.now_ms()
         record = await self._poll_paid(record, account)
         registrations += await self.purchases.load_transferred(record.value)
-        shares = await self.failures.holdings.find_all(record.id, registrations, record.value.versions)
+        shares = await self.failures.shares.find_all(record.id, registrations, record.value.versions)
         if record.value.needs_reversal and await reverse_test_payment(
             record, shares, self.purchases, self.statements
         ):
@@ -427,7 +427,7 @@ class OnlinePayments:
             *await self.purchases.load_registrations(record.value),
             *await self.purchases.load_transferred(record.value),
         ]
-        return await self.failures.holdings.find_all(record.id, bought, record.value.versions)
+        return await self.failures.shares.find_all(record.id, bought, record.value.versions)
 
     async def poll_soon(self, organizer: str, registration: Registration) -> None:
         """Queue a poll for a returning payer in case the webhook is lost, unless the provider is busy."""
@@ -743,7 +743,7 @@ class OnlinePayments:
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is not EventStatus.CANCELLED:
             return [payment_share_of(event, registration, payment_id)]
-        return list((await self.failures.holdings.find_all(payment_id, [registration], ())).values())
+        return list((await self.failures.shares.find_all(payment_id, [registration], ())).values())
 
     async def _close(self, record: Record[PaymentRecord], problem: str = "") -> Record[PaymentRecord]:
         """Record that the checkout is closed."""

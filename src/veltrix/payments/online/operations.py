@@ -28,11 +28,11 @@ from veltrix.payments.online.accounts import SecretCheck, StoredProviderAccount
 from veltrix.payments.online.check.operations import AccountChecks
 from veltrix.payments.online.check.steps import CHECK_PAYMENT_PREFIX
 from veltrix.payments.online.failed_refunds import FailedRefund
-from veltrix.payments.online.holdings import payment_share_of
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.payer import payer_of
 from veltrix.payments.online.purchases import open_checkout_of
 from veltrix.payments.online.records import OnlineRefund, PaymentMode, PaymentRecord, RefundReason, Stage
+from veltrix.payments.online.shares import payment_share_of
 from veltrix.payments.online.throttle import retry_after_s
 from veltrix.payments.online.webhook_monitor import PAYMENT_ID, WebhookMonitor
 from veltrix.payments.operations import check_refunded_ticket
@@ -377,7 +377,7 @@ class OnlinePaymentOperations:
         failures = await self._payments.failures.for_payment(
             Record(payment, record.document), {registration.id: share}
         )
-        _settle_retried([failure for failure in failures if failure.holding is share], amount_minor)
+        _settle_retried([failure for failure in failures if failure.share is share], amount_minor)
         refund = self._payments.refunds.add(
             payment, record.id, amount_minor, RefundReason.DECIDED, registration
         )
@@ -511,9 +511,9 @@ class OnlinePaymentOperations:
             if not failure.owed_minor:
                 continue
             refund.owed, refund.amount_minor = True, failure.owed_minor
-            refund.registration = failure.holding.registration.id
-            if failure.holding.line.by_previous_holder:
-                payer = await payer_of(self._queries, self._vault, record.value, failure.holding)
+            refund.registration = failure.share.registration.id
+            if failure.share.line.by_previous_holder:
+                payer = await payer_of(self._queries, self._vault, record.value, failure.share)
                 refund.owed_to = Giver(payer.name, payer.email) if payer else Giver(name=None, email=None)
         return response
 

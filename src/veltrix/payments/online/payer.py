@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from veltrix.commands.buyers import find_buyer
 from veltrix.encoding.encryption import Person
-from veltrix.payments.online.holdings import PaymentShare
 from veltrix.payments.online.records import PaymentRecord
+from veltrix.payments.online.shares import PaymentShare
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 from veltrix.schemas.personal_data import decrypt_payloads

@@ -17,9 +17,9 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
-from veltrix.payments.online.holdings import PaymentShare
 from veltrix.payments.online.payer import payer_in_record
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord
+from veltrix.payments.online.shares import PaymentShare
 from veltrix.ports.payment_provider import RefundState
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
@@ -54,17 +54,15 @@ class PayerRefundMails:
         self._deliverability = deliverability
         self._mailer = mailer
 
-    async def notify(
-        self, record: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare
-    ) -> None:
+    async def notify(self, record: Record[PaymentRecord], refund: OnlineRefund, share: PaymentShare) -> None:
         """Mail the payer that the refund was sent, failed, or was repaid in another way; once per outcome.
 
-        `holding` is the part of the payment that belongs to the transferred registration.
+        `share` is the part of the payment that belongs to the transferred registration.
         """
         organizer = record.document.organizer
-        registration = holding.registration
-        spec = holding.event.spec
-        payer_order_id = holding.line.payment.payer
+        registration = share.registration
+        spec = share.event.spec
+        payer_order_id = share.line.payment.payer
         # If the registration records both the refund and its payer, the regular refund mail is sent.
         is_recorded = registration.account is not UNSET and refund.recorded
         if is_recorded and await find_buyer(self._queries, registration, payer_order_id) is not None:

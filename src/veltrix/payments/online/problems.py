@@ -26,9 +26,9 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import if_decided, statement_of
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.failed_refunds import FailedRefund, FailedRefunds
-from veltrix.payments.online.holdings import payment_share_of
 from veltrix.payments.online.records import PaymentRecord, Submit
 from veltrix.payments.online.refunds import OnlineRefundProcessor
+from veltrix.payments.online.shares import payment_share_of
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, RecordStore
 
@@ -187,10 +187,10 @@ class PaymentProblemIndex:
                 continue
             # All registrations that the payment paid for, or to which its money has moved since.
             known_ids = (payment.registration, *payment.dates, *payment.transferred, *payment.versions)
-            shares = await self._failures.holdings.find_all(record.id, (), known_ids)
+            shares = await self._failures.shares.find_all(record.id, (), known_ids)
             failures = await self._failures.for_payment(record, shares)
             for registration_id, share in shares.items():
-                failed_minor = sum(failure.owed_minor for failure in failures if failure.holding is share)
+                failed_minor = sum(failure.owed_minor for failure in failures if failure.share is share)
                 by_registration.setdefault(registration_id, []).append(
                     _StuckMoney(record, share.event, failed_minor)
                 )
@@ -211,7 +211,7 @@ class PaymentProblemIndex:
             owed_minor = sum(
                 failure.owed_minor
                 for failure in await self._failures.for_payment(record, {registration.id: share})
-                if failure.holding is share
+                if failure.share is share
                 and failure.refund.lacked_balance
                 and failure.refund.id not in record.value.dismissed
             )
@@ -288,8 +288,8 @@ class PaymentProblemIndex:
         Returns False if the command is pending or refused.
         """
         refund = failure.refund
-        registration = failure.holding.registration
-        amount_minor = failure.owed_minor or min(refund.amount_minor, failure.holding.unsent_minor)
+        registration = failure.share.registration
+        amount_minor = failure.owed_minor or min(refund.amount_minor, failure.share.unsent_minor)
         if not amount_minor:
             return True
         if refund.recorded:  # otherwise the money never reached a registration, so nothing is booked
@@ -304,9 +304,9 @@ class PaymentProblemIndex:
             if decided is None or decided.decision.outcome is not Outcome.ACCEPTED:
                 return False
             updated = draft.value.note_decision(decided) or registration
-            failure.holding = payment_share_of(failure.holding.event, updated, draft.id)
+            failure.share = payment_share_of(failure.share.event, updated, draft.id)
         manual_refund = replace_fields(refund, amount_minor=amount_minor, seen=True)
-        await self._refunds.notify_payer(draft, manual_refund, failure.holding)
+        await self._refunds.notify_payer(draft, manual_refund, failure.share)
         return True
 
 

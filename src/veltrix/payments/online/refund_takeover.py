@@ -22,7 +22,6 @@ from veltrix.domain.commands import Command, QuestionPayment
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import if_cancelled
 from veltrix.observability.logging import get_logger
-from veltrix.payments.online.holdings import PaymentShare, payment_share_of
 from veltrix.payments.online.records import (
     ACCEPTED_REFUND_STATES,
     PART_SEPARATOR,
@@ -33,6 +32,7 @@ from veltrix.payments.online.records import (
     payment_command_id,
 )
 from veltrix.payments.online.refund_commands import begin_command, end_command
+from veltrix.payments.online.shares import PaymentShare, payment_share_of
 from veltrix.payments.online.unaccounted import (
     Unaccounted,
     UnaccountedKind,

@@ -33,7 +33,6 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.failed_refunds import FailedRefunds
-from veltrix.payments.online.holdings import PaymentShare, payment_share_of
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.records import (
     ACCEPTED_REFUND_STATES,
@@ -45,6 +44,7 @@ from veltrix.payments.online.records import (
 )
 from veltrix.payments.online.refund_commands import begin_command, end_command
 from veltrix.payments.online.refund_takeover import RefundTakeover, resume_from_accounts
+from veltrix.payments.online.shares import PaymentShare, payment_share_of
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected
 from veltrix.ports.payment_provider import ProviderRefund, RefundOrder, RefundPostponed, RefundState
 from veltrix.ports.system import Clock
@@ -300,12 +300,12 @@ class OnlineRefundProcessor:
         )
         for failure in await self._failures.for_payment(draft, shares):
             refund = failure.refund
-            registration = failure.holding.registration
+            registration = failure.share.registration
             refund.registration = registration.id
             draft.value.note_version(registration.id, registration.version)
             if failure.is_legacy:  # old releases did not record failures in the registration
                 if await self._failures.legacy.record_failure(
-                    draft, refund, failure.holding, failure.owed_minor
+                    draft, refund, failure.share, failure.owed_minor
                 ):
                     return None
                 owed[registration.id] -= failure.owed_minor

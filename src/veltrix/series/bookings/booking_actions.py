@@ -52,6 +52,7 @@ from veltrix.domain.money.orders import order_of, payment_id
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.jobs.runner import FINAL_JOB_STATUSES, Abandoned, Job, JobContext, JobKind, JobRunner, JobStatus
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -192,7 +193,8 @@ class BookingActions:
         )
         return any(
             # A job's `order` holds its parameters.
-            job.value.status not in FINAL_JOB_STATUSES and job.value.order.get("amount_minor") == amount_minor
+            job.value.status not in FINAL_JOB_STATUSES
+            and job.value.params.get("amount_minor") == amount_minor
             for job in jobs
         )
 
@@ -236,8 +238,8 @@ class BookingActions:
         job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
         _require_success(job)
 
-    async def step(self, context: _Context) -> int | None:
-        """Run one job step. Return 0 to have the next step run at once, or None when the job is done.
+    async def step(self, context: _Context) -> NextStep:
+        """Run one job step.
 
         The first step computes each registration's share; the second submits the commands and sends one mail.
         """
@@ -256,7 +258,7 @@ class BookingActions:
                 _plan_payment(progress, params, order, registration)
             else:
                 await self._plan_cancellation(context, occurrences)
-            return 0
+            return Step.CONTINUE
         if isinstance(params, PayParams):
             updated = await self._record_shares(context, params, registration, progress.parts)
         else:
@@ -275,7 +277,7 @@ class BookingActions:
                 await self._mails.notify_paid_or_cancelled(
                     context.organizer, context.id, mentioned, paid_minor, order.due_minor
                 )
-        return None
+        return Step.DONE
 
     async def _plan_cancellation(self, context: _Context, occurrences: Sequence[BookedOccurrence]) -> None:
         """Store in the job's progress which registrations to cancel, and their fees. Raises `Problem`."""
@@ -298,9 +300,7 @@ class BookingActions:
         context.progress.parts = [(booked.registration.id, 0) for booked in not_ended]
         context.progress.fees = await self.booking_lookup.cancellation_fees(not_ended, now_ms)
 
-    async def _decide_refund(
-        self, context: _Context, registration: Registration, *, keep: bool
-    ) -> int | None:
+    async def _decide_refund(self, context: _Context, registration: Registration, *, keep: bool) -> NextStep:
         """Run one step of a refund decision.
 
         The first finds the registrations; the second submits the decision and sends one mail.
@@ -310,7 +310,7 @@ class BookingActions:
             occurrences = await self.booking_lookup.refund_group(registration)
             undecided_minor = total_retainable(occurrences)
             progress.undecided = [booked.registration.id for booked in occurrences if undecided_minor]
-            return 0
+            return Step.CONTINUE
         updated = list[BookedOccurrence]()
         combined_mail = len(progress.undecided) > 1
         for registration_id in progress.undecided:
@@ -324,7 +324,7 @@ class BookingActions:
             updated.append(BookedOccurrence(current, (await self._event_cache.find(current.event)).event))
         if combined_mail:
             await self._mails.notify_refund(context.organizer, context.id, updated, sent_minor=0)
-        return None
+        return Step.DONE
 
     async def _record_shares(
         self, context: _Context, params: PayParams, first: Registration, shares: Sequence[tuple[str, int]]

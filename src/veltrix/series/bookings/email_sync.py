@@ -37,6 +37,7 @@ from veltrix.domain.statement import order_statement
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, same_email
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.steps import At, NextStep, Step
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.ports.access import ApiKey, Scope
@@ -143,11 +144,8 @@ class EmailSync:
         if await self._queries.decision(command.box.command) is not None:
             await self._jobs.run_now(job, self._submitter.gateway.wait_default_s)
 
-    async def step(self, context: _Context) -> int | None:
-        """Apply the correction, once it is decided, to the related registrations that have the old address.
-
-        Return the time of the next poll, 0 to run again at once, or None when the job is finished.
-        """
+    async def step(self, context: _Context) -> NextStep:
+        """Apply the decided correction to the related registrations that have the old address."""
         progress = context.progress
         # Before giving up, make sure that the command was never submitted, rather than still queued.
         if progress.polls + 1 >= _POLLS_MAX:
@@ -157,11 +155,15 @@ class EmailSync:
         decided = await self._queries.decision(context.params.command)
         if decided is None:
             progress.polls += 1
-            return self._clock.now_ms() + _POLL_MS if progress.polls < _POLLS_MAX else None
+            return At(self._clock.now_ms() + _POLL_MS) if progress.polls < _POLLS_MAX else Step.DONE
         _, result = decided
         before_and_after = None if result is None else await corrected_buyer(self._queries, result.fact)
         # Finish if no address was corrected. Repeat the step if the address changed again while being copied.
-        return None if before_and_after is None or await self._propagate(context, *before_and_after) else 0
+        return (
+            Step.DONE
+            if before_and_after is None or await self._propagate(context, *before_and_after)
+            else Step.CONTINUE
+        )
 
     async def _require_all_decided(self, event: str) -> None:
         """Raise `Problem` while the correction may still wait in the log."""

@@ -26,6 +26,7 @@ from veltrix.domain.passes import pass_state, pass_terms_of, total_visits, valid
 from veltrix.domain.rules_versions import Fix
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus, NoProgress
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.paging import all_registrations
 from veltrix.ports.queries import Filter, Queries
@@ -220,7 +221,7 @@ class PassSaleOperations:
                 )
         return summary
 
-    async def step(self, context: _Context) -> int | None:
+    async def step(self, context: _Context) -> NextStep:
         """Create the event that sells passes, or add a ticket type to the existing one."""
         params, organizer = context.params, context.organizer
         series = (await self._store.find(organizer, params.series)).value
@@ -234,7 +235,7 @@ class PassSaleOperations:
                 return msgspec.structs.replace(current, card=sale_id, card_model=settings)
 
             await self._sync.sync_if_changed(await self._store.update(organizer, params.series, change))
-            return None
+            return Step.DONE
         languages = await self._sync.languages(organizer, sale.spec.languages)
         settings = series.card_model or await self._sync.current_settings(organizer, series)
         ticket_type = _pass_ticket_type(
@@ -248,7 +249,7 @@ class PassSaleOperations:
             await self._requests.send(
                 context, "PATCH", path, body, item_key="add", series=SeriesMembership(params.series)
             )
-        return None
+        return Step.DONE
 
     async def _active_sale(self, series: Series) -> Event | None:
         """The event that sells the passes; None if there is none, or it is cancelled or has ended."""

@@ -24,6 +24,7 @@ from veltrix.events.copies import body_of_spec
 from veltrix.formatting.formats import written_languages
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, NoProgress
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
@@ -140,7 +141,7 @@ class PassSaleSync:
         idempotency_key = f"{series.card_changes} {digest}"
         await self._jobs.start(api_key, self.job_kind, PassSyncParams(record.id), dedup_key=idempotency_key)
 
-    async def step(self, context: _Context) -> int | None:
+    async def step(self, context: _Context) -> NextStep:
         """Apply the new settings to the event. They are saved last, so that a retry after a crash misses
         nothing."""
         series_id = context.params.series
@@ -170,7 +171,7 @@ class PassSaleSync:
 
         # The occurrences may have changed again while this job ran.
         await self.sync_if_changed(await self._store.update(context.organizer, series_id, change))
-        return None
+        return Step.DONE
 
     async def _keeps_sold_vat(self, series: Series) -> bool:
         """Whether the latest change of an occurrence's VAT was only for later sales."""

@@ -49,6 +49,7 @@ from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.rules_versions import Fix
 from veltrix.jobs.runner import Abandoned, JobContext, JobKind, Postponed
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.ports.system import Clock
@@ -125,29 +126,26 @@ class RebookingJob:
             "series-rebooking", RebookingParams, RebookingProgress, self.step, indivisible=True
         )
 
-    async def step(self, context: _Context) -> int | None:
-        """Run the next idempotent step: hold the new seats, plan the departure, or leave and join.
-
-        Return 0 to have the next step run at once, or None when the job is done.
-        """
+    async def step(self, context: _Context) -> NextStep:
+        """Run the next idempotent step: hold the new seats, plan the departure, or leave and join."""
         progress = context.progress
         old = await self._replacements.load(context.params.registration)
         if progress.departure is None and await self._catch_up(context, old):
-            return 0
+            return Step.CONTINUE
         if not progress.new_registration:
             progress.new_registration = (await self._hold_seats(context, old)).id
             progress.holders = _holder_versions(old)
-            return 0
+            return Step.CONTINUE
         new = await self._replacements.load(progress.new_registration)
         if progress.departure is None:
             progress.departure = await self._plan_departure(context, old, new)
-            return 0
+            return Step.CONTINUE
         if progress.departure.old_seats:
             leave_result = await self._leave(context, old, progress.departure)
             # The old registration has changed since the departure was planned, so plan it again.
             if leave_result.decision.refusal is Refusal.VERSION_CONFLICT:
                 progress.departure = None
-                return 0
+                return Step.CONTINUE
             if leave_result.decision.outcome is not Outcome.ACCEPTED:
                 await self._abort(context, new)
         return await self._join(context, progress.departure, new)
@@ -250,7 +248,7 @@ class RebookingJob:
             raise Problem("overloaded")
         return outcome
 
-    async def _join(self, context: _Context, departure: Departure, new: Registration) -> int | None:
+    async def _join(self, context: _Context, departure: Departure, new: Registration) -> NextStep:
         """Record `new` as the replacement, and hand it what the departure set aside (`account.rebooked`)."""
         organizer = context.organizer
         progress = context.progress
@@ -262,7 +260,7 @@ class RebookingJob:
         await replacements.add_to_booking(organizer, old, new)
         await self._refund_accounts.copy_to_rebooking(organizer, old, new, self._clock.now_ms())
         if has_joined(old, new):
-            return None
+            return Step.DONE
         payment_arrangements = tuple(ticket.arranged or None for ticket in _tickets_with_addons(old))
         command = JoinOccurrence(
             new.id, new.person, departure.new_seats, old.account.rebooked, departure.confirm,
@@ -283,7 +281,7 @@ class RebookingJob:
         decision = await self._submit(context, new, command, f"join-{progress.refused_joins}")
         if decision.outcome is Outcome.ACCEPTED:
             await replacements.review_booking(organizer, old, new)
-            return None
+            return Step.DONE
         _log.warning("job_interrupted", job=context.id, kind=self.job_kind.name, error=decision.detail)
         progress.refused_joins += 1
         raise Postponed("internal")

@@ -361,9 +361,9 @@ class Rebookings:
                     event.organizer, JobRunner.id_of(api_key, kind, event.id, attempt_key)
                 )
                 params.network = (
-                    network if existing_job is None else existing_job.value.order.get("network", UNSET)
+                    network if existing_job is None else existing_job.value.params.get("network", UNSET)
                 )
-                params.slot = slot if existing_job is None else existing_job.value.order.get("slot", UNSET)
+                params.slot = slot if existing_job is None else existing_job.value.params.get("slot", UNSET)
             job = await self._jobs.start(api_key, kind, params, event=event.id, dedup_key=attempt_key)
             if job.value.status not in _UNSUCCESSFUL:
                 return job  # a failed job is an earlier attempt, so the loop tries the next key

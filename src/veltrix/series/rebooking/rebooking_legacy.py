@@ -41,6 +41,7 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import statement_of
 from veltrix.formatting.formats import local_day
 from veltrix.jobs.runner import JobContext, JobKind
+from veltrix.jobs.steps import NextStep, Step
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.system import Clock
 from veltrix.records.bookings import (
@@ -97,10 +98,8 @@ class LegacyRebookingJob:
         self._find_buyer = find_buyer
         self.job_kind = JobKind("series-date", LegacyParams, LegacyProgress, self.step, indivisible=True)
 
-    async def step(self, context: _Context) -> int | None:
+    async def step(self, context: _Context) -> NextStep:
         """Run the next idempotent step.
-
-        Return 0 to have the following step run at once, or None when done.
 
         The steps are: register at the new occurrence; list the payments; move them and cancel the old
         registration.
@@ -111,10 +110,10 @@ class LegacyRebookingJob:
         if not progress.new_registration:
             progress.confirmed = keeps_confirmation(old_event, old)
             progress.new_registration = (await self._claim_and_register(context, old)).id
-            return 0
+            return Step.CONTINUE
         if progress.payments is UNSET:
             self._list_payments(progress, old_event, old)
-            return 0
+            return Step.CONTINUE
         new = await self._replacements.load(progress.new_registration)
         await self._move_payments(context, old, new)
         new = await self._replacements.load(new.id)
@@ -131,7 +130,7 @@ class LegacyRebookingJob:
             await self._submit(context, old, Cancel(old.id, moved=True), "cancel")
         if progress.payments:
             await self._cancel_transferred_meanwhile(context, old_event, new)
-        return None
+        return Step.DONE
 
     async def _cancel_transferred_meanwhile(self, context: _Context, event: Event, new: Registration) -> None:
         """Cancel tickets that the holder gave to somebody else after their money had left for the new date.

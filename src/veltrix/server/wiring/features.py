@@ -48,11 +48,11 @@ from veltrix.payments.bank.refund_files import RefundFiles
 from veltrix.payments.bank.refund_list import BankRefundList
 from veltrix.payments.online.books.statements import ProviderStatements
 from veltrix.payments.online.failed_refunds import FailedRefunds
-from veltrix.payments.online.holdings import PaymentShareLookup
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.purchases import Purchases
 from veltrix.payments.online.refunds_legacy import LegacyFailures
+from veltrix.payments.online.shares import PaymentShareLookup
 from veltrix.payments.online.takeover import PaymentTakeover
 from veltrix.payments.online.test_mode_cleanup import TestModeCleanup
 from veltrix.payments.online.unaccounted_work import UnaccountedWork
@@ -634,9 +634,9 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
         base.booked_occurrences,
         mails.bookings,
     )
-    holdings = PaymentShareLookup(base.ports.queries, base.event_cache)
+    shares = PaymentShareLookup(base.ports.queries, base.event_cache)
     rebookings = rebooking_records(base.ports.documents, base.signer, base.ports.entropy)
-    legacy = LegacyFailures(base.event_cache, base.submitter.gateway, holdings, rebookings, purchases.submit)
+    legacy = LegacyFailures(base.event_cache, base.submitter.gateway, shares, rebookings, purchases.submit)
     test_mode_cleanup = TestModeCleanup(records, base.stores.practice, purchases.submit, base.ports.clock)
     return OnlinePayments(
         base.ports,
@@ -646,7 +646,7 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
         base.stores.payment_accounts,
         purchases,
         FailedRefunds(
-            holdings, legacy, UnresolvedRefundIndex(base.ports.documents, base.ports.clock, base.meters)
+            shares, legacy, UnresolvedRefundIndex(base.ports.documents, base.ports.clock, base.meters)
         ),
         test_mode_cleanup,
         mails.payers,

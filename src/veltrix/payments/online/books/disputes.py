@@ -27,8 +27,8 @@ from veltrix.domain.orders.registration import SEATED
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
-from veltrix.payments.online.holdings import PaymentShare
 from veltrix.payments.online.records import PaymentRecord, Submit
+from veltrix.payments.online.shares import PaymentShare
 from veltrix.ports.errors import Unavailable
 from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.records.store import Record

@@ -10,27 +10,27 @@ from collections.abc import Mapping
 
 from veltrix.domain.commands import SettleAccount
 from veltrix.payments.online.books.statements import ProviderStatements
-from veltrix.payments.online.holdings import PaymentShare
 from veltrix.payments.online.purchases import Purchases
 from veltrix.payments.online.records import PaymentRecord
+from veltrix.payments.online.shares import PaymentShare
 from veltrix.ports.errors import Unavailable
 from veltrix.records.store import Record
 
 
 async def reverse_test_payment(
     record: Record[PaymentRecord],
-    holdings: Mapping[str, PaymentShare],
+    shares: Mapping[str, PaymentShare],
     purchases: Purchases,
     statements: ProviderStatements,
 ) -> bool:
     """Reverse the payment's journal entries, invoices and fees as of today.
 
-    One payment can cover several registrations, and `holdings` has each one's share by registration id.
+    One payment can cover several registrations, and `shares` has each one's share by registration id.
     Returns False if an event still runs a version of the business rules that lacks the required command.
     """
-    for registration_id, holding in holdings.items():
+    for registration_id, share in shares.items():
         command = SettleAccount(registration_id, record.id)
-        if not await purchases.can_decide(holding.event.id, command):
+        if not await purchases.can_decide(share.event.id, command):
             return False
         if await purchases.submit(record, command, f"test/{registration_id}") is None:
             raise Unavailable("the test payment is not reversed yet")
