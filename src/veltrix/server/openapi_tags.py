@@ -17,6 +17,7 @@ TAG_DESCRIPTIONS: Final = {
     "Registrations": "Create and manage a single registration.",
     "Organizing": "All registrations of an event, for its organizer.",
     "Payments": "Online payments, payments that you record, and your provider's payouts.",
+    "Payment account": "Your account at a payment provider, and its check.",
     "Refunds": "Refunds, online and by bank transfer.",
     "Bank statements": "Bank statements, and payments that need review.",
     "Invoices": "Invoices, seller details, and monthly accounting exports.",
@@ -50,8 +51,9 @@ _PATH_PARTS: Final = {
     "Drafts and previews": "/drafts /v1/preview /{event}/preview /{series}/reschedule-impact",
     "Files": "/answer-file /answer-files /answer-archive",
     "Series": "/series /bookings /dates /other-dates /visits /card /withdraw",
-    "Payments": "/payments /online-payments /online-payment-problems /unaccounted-payments /payment-account"
+    "Payments": "/payments /online-payments /online-payment-problems /unaccounted-payments"
     " /payment-books /payment-comparison /payouts",
+    "Payment account": "/payment-account",
     "Refunds": "/refunds /money-returns /refund-account /refund-files /transfer-refunds /unsent-refunds"
     " /restore-tasks /waiting-refunds /cancellation-impact",
     "Invoices": "/invoices /invoice-details /invoice-prefix /invoice-books",

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
+from cachetools import LRUCache
 
 from tests.support.platform import (
     FastPollingLog,
@@ -299,7 +300,7 @@ async def test_registrations_use_cached_event_even_after_it_changes():
 async def test_registration_works_with_more_events_than_cache_entries():
     async with running_platform() as platform:
         cache = platform.service.foundation.event_cache
-        cache._max_entries = 2
+        cache._entries = LRUCache(2)
         events = [await platform.open_event() for _ in range(4)]
         for event in events * 2:
             assert (await platform.register(event)).status_code == 201

@@ -148,7 +148,7 @@ class SimulatedProvider(WithoutBalance):
         self._raise_if_busy()
         if account.secret == "wrong":  # noqa: S105 - of the simulator
             raise Rejected("invalid key")
-        return VerifiedAccount("Simulated", test="test_" in account.secret)
+        return VerifiedAccount("Simulated", test="test_" in account.secret, id="simulated")
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
