@@ -17,7 +17,7 @@ _EXCERPT_CHARS: Final = 160
 _EXCERPT_LEAD_CHARS: Final = 40
 _ENDING: Final = re.compile(r"(?<=\w{3})(?:ings?|ie[sd]|e[sd]?|y|(?<!s)s)\b")
 _REFERENCE_PAGE: Final = re.compile(
-    r"\b(?:reference|configuration|metrics|logs|runbooks|operations|problems|kinds|new|after-an-update)\.md"
+    r"\b(?:reference|configuration|metrics|logs|runbooks|operations|problems|kinds|new)\.md"
 )
 _STOP_WORDS: Final = "a an the and or of to for in on with how what do can must need want is i we my our"
 

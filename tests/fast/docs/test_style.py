@@ -17,7 +17,7 @@ from veltrix import __version__
 
 LINE_MAX = 120
 PAGE_PATHS = [page.relative_to(ROOT).as_posix() for page in pages.pages()]
-RELEASE_PAGES = {"docs/operators/updating.md", "docs/operators/new.md", "docs/organizers/after-an-update.md"}
+RELEASE_PAGES = {"docs/operators/updating.md", "docs/operators/new.md"}
 
 _ONE_LINK = re.compile(r"(?:[-*] |\d+\. )?\(?(?:!?\[[^\]]*\]\([^)\s]+\)|<img [^>]*>|<?https?://\S+)[).,;:]*")
 # A commit hash: 7 to 12, or 40, hex characters with both a letter and a digit, and without an id prefix.
