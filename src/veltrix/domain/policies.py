@@ -59,6 +59,8 @@ class Policy(StrEnum):
     """The list price applies: no custom price, payment arrangement or amount below the minimum."""
     TRANSFER_CALENDAR = auto()
     """A bank transfer must be able to arrive in time."""
+    SMALLEST_GROUP = auto()
+    """The order has the minimum number of people for its time slot."""
     BEGUN_SLOT = auto()
     """The ticket's time slot has not begun."""
     PAST_PERIOD = auto()
@@ -77,6 +79,7 @@ _CONDITIONS_OF_SALE: Final = frozenset(
         Policy.SELECTION,
         Policy.LIST_PRICE,
         Policy.TRANSFER_CALENDAR,
+        Policy.SMALLEST_GROUP,
     }
 )
 """Staff are exempt from these policies, and a stored order met them when it was placed."""
@@ -87,7 +90,9 @@ OVERRIDES: Final[dict[SalesChannel, frozenset[Policy]]] = {
     SalesChannel.ORGANIZER: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.PAST_PERIOD},
     SalesChannel.WAITLIST: _CONDITIONS_OF_SALE,
     SalesChannel.RESERVATION: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.LATE_JOINER_PRICE},
-    SalesChannel.PASS: frozenset({Policy.CATEGORY_WINDOW, Policy.WITHDRAWAL, Policy.ACCESS_CODE}),
+    SalesChannel.PASS: frozenset(
+        {Policy.CATEGORY_WINDOW, Policy.WITHDRAWAL, Policy.ACCESS_CODE, Policy.SMALLEST_GROUP}
+    ),
     SalesChannel.REBOOKING: _CONDITIONS_OF_SALE | {Policy.OPEN_SALE, Policy.TICKET_LIMITS},
 }
 

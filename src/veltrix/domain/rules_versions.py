@@ -130,7 +130,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12},
     ProgrammeItem: {"slots": 12, "next_date": 13},
-    SlotRow: {"numbering": 13, "offsets": 14, "exclusive": 14},
+    SlotRow: {"numbering": 13, "offsets": 14, "exclusive": 14, "min_people": 14},
     ChangeEvent: {"note": 12, "silent": 12, "rescheduling": 13, "keep_sold_vat": 14},
     Draw: {"proves_winners": 12, "publishes_removals": 13},
     EventSpec: {name: setting.since for name, setting in SETTINGS.items() if setting.since > BASE_RULES}

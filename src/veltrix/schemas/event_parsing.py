@@ -347,6 +347,7 @@ def _parse_slot_row(pointer: str, row: SlotRowIn, faults: list[FieldFault]) -> S
         tuple(number for number in row.numbering if number <= row.count),
         tuple(row.offsets),
         row.exclusive,
+        row.min_people,
     )
 
 

@@ -225,6 +225,7 @@ class SlotRowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
         Meta(max_length=limits.SLOT_ROW_MINUTES_MAX),
     ] = []
     exclusive: bool = False
+    min_people: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
 
 
 class ProgrammeItemIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -459,6 +460,7 @@ class SlotRowOut(msgspec.Struct, omit_defaults=True):
     numbering: list[int] = []
     offsets: list[int] = []
     exclusive: bool = False
+    min_people: int = 1
 
 
 class ProgrammeItemOut(msgspec.Struct):

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus, TicketType
 from veltrix.domain.money.pricing import all_steps, steps_with_room
-from veltrix.domain.slots.timetable import event_slots
+from veltrix.domain.slots.timetable import Slot, event_slots
 from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.ports.queries import EventView
 from veltrix.series.records import Series
@@ -41,11 +41,34 @@ def _cap_by_entry_slots(view: EventView, ticket_types: Sequence[TicketType], fre
     """Cap `free` at the capacity left in the entry time slots, unless one of the ticket types needs no
     slot.
     """
+    slots = _entry_slots(view, ticket_types)
+    return free if slots is None else min(free, sum(map(view.free_in, slots)))
+
+
+def _entry_slots(view: EventView, ticket_types: Iterable[TicketType]) -> list[Slot] | None:
+    """Return the entry time slots of these ticket types, or None if one of the types needs no slot."""
     keys = {ticket_type.key for ticket_type in ticket_types}
     if keys.difference(*(row.categories for row in view.event.spec.slot_rows)):
-        return free
-    slots = (slot for slot in event_slots(view.event.spec) if keys.intersection(slot.row.categories))
-    return min(free, sum(map(view.free_in, slots)))
+        return None
+    return [slot for slot in event_slots(view.event.spec) if keys.intersection(slot.row.categories)]
+
+
+def exclusive_occupancy(view: EventView) -> Occupancy | None:
+    """Count slots instead of seats. Return None unless every admission ticket needs an exclusive slot."""
+    ticket_types = (ticket_type for ticket_type in view.event.spec.categories if ticket_type.is_for_people)
+    slots = _entry_slots(view, ticket_types)
+    if not slots or not all(slot.row.exclusive for slot in slots):
+        return None
+    capacity = sum(not slot.is_closed for slot in slots)
+    free = sum(view.free_in(slot) > 0 for slot in slots)
+    return Occupancy(capacity, capacity - free, free)
+
+
+def places_left(view: EventView) -> int:
+    """Return the number that buyers see beside a date: its free exclusive slots, or else its free seats."""
+    free_seats = occupancy_of(view).free
+    slots = exclusive_occupancy(view)
+    return min(free_seats, slots.free) if slots else free_seats
 
 
 def ticket_types_at(view: EventView, ticket_type_keys: Iterable[str]) -> tuple[str, ...]:

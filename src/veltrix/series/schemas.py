@@ -23,7 +23,7 @@ from veltrix.schemas.payment_methods import TextOut
 from veltrix.schemas.recurrence import Recurrence
 from veltrix.schemas.recurrence_input import Moves, read_recurrence, written_rule
 from veltrix.schemas.registration_responses import format_timestamp
-from veltrix.series.occupancy import is_underbooked, occupancy_of
+from veltrix.series.occupancy import exclusive_occupancy, is_underbooked, occupancy_of
 from veltrix.series.occurrence_generator import active_occurrences, template_title
 from veltrix.series.records import Occurrence, Series, Warn, spec_fingerprint
 
@@ -136,6 +136,8 @@ class SeriesDateOut(msgspec.Struct):
     extra: bool
     too_few: bool
     problem: str | None
+    exclusive_slots: int | UnsetType = UNSET
+    booked_slots: int | UnsetType = UNSET
 
 
 class SeriesDatePage(msgspec.Struct):
@@ -236,6 +238,7 @@ def occurrence_out(
             problem=occurrence.problem or None,
         )
     occupancy = occupancy_of(view)
+    slots = exclusive_occupancy(view)
     spec = view.event.spec
     return SeriesDateOut(
         planned_at=occurrence.at,
@@ -250,6 +253,8 @@ def occurrence_out(
         extra=extra and view.event.status in _LIVE_STATUSES,
         too_few=is_underbooked(series, view, now_ms),
         problem=occurrence.problem or None,
+        exclusive_slots=slots.capacity if slots else UNSET,
+        booked_slots=slots.taken if slots else UNSET,
     )
 
 

@@ -48,6 +48,7 @@ def row_fields(event: EventOut, view: SlotRowView) -> Fields:
         **time_fields(view),
         "exclusive": "1" if row.exclusive else "",
         "capacity": str(row.capacity),
+        "min_people": str(row.min_people),
         "once": "1" if row.once else "",  # at most one slot of this row per ticket
         **{f"weekday.{number}": "1" for number in row.weekdays},
     }
@@ -79,9 +80,13 @@ def parse_row_titles(lines: str, used_keys: set[str]) -> list[tuple[str, str, st
 def row_settings(form: FormValues, times: RowTimes) -> _Body:
     """Return the times and places of a room or host, as the API's `slots` has them. Raises `Problem`."""
     capacity = parse_bounded_count("capacity", form.text("capacity"), limits.CAPACITY_MAX)
+    settings = times.slot_fields | {"capacity": capacity}
     # The dialog hides the choice for add-ons, but still submits it.
-    is_exclusive = form.text("exclusive") and form.text("kind") not in (AS_ADDON, SLOTS_ONLY)
-    return times.slot_fields | {"capacity": capacity} | ({"exclusive": True} if is_exclusive else {})
+    if not form.text("exclusive") or form.text("kind") in (AS_ADDON, SLOTS_ONLY):
+        return settings
+    largest_group = min(capacity, limits.SEATS_PER_REGISTRATION_MAX)
+    min_people = parse_bounded_count("min_people", form.text("min_people") or "1", largest_group)
+    return settings | {"exclusive": True} | ({"min_people": min_people} if min_people > 1 else {})
 
 
 def largest_party(body: _Body) -> int:
@@ -200,7 +205,7 @@ def _fill_item(item: _Body, times: RowTimes, form: FormValues, title: str, locat
         raise invalid_body(FieldFault("/title", "missing"))
     item.pop("next_date", None)
     item |= times.item_fields | {"title": edited_text(item["title"], title, form.language)}
-    for name in ("offsets", "exclusive"):  # the API omits their defaults
+    for name in ("offsets", "exclusive", "min_people"):  # the API omits their defaults
         item["slots"].pop(name, None)
     item["slots"] |= row_settings(form, times) | {
         "place": edited_text(item["slots"]["place"], location, form.language),

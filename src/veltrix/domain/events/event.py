@@ -375,6 +375,11 @@ class EventSpec:
         return any(ticket_type.card is not None for ticket_type in self.categories)
 
     @property
+    def sells_only_vouchers(self) -> bool:
+        """Whether the event sells passes, and each has one visit."""
+        return {ticket_type.card.visits for ticket_type in self.categories if ticket_type.card} == {1}
+
+    @property
     def is_date(self) -> bool:
         """Whether this is an occurrence of a series, rather than the event that sells its passes."""
         return self.series is not None and not self.sells_passes

@@ -40,6 +40,8 @@ class SlotRow:
     """The minutes from the item's time to each slot's start; empty if the slots are consecutive."""
     exclusive: bool = field(default=False, metadata=ADDED_LATER)
     """Whether an order has its slot to itself, even if places remain."""
+    min_people: int = field(default=1, metadata=ADDED_LATER)
+    """The smallest group for which a buyer can order an exclusive slot."""
 
     def offset_minutes(self, position: int) -> int:
         return self.offsets[position] if position < len(self.offsets) else position * self.minutes

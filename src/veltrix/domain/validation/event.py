@@ -694,6 +694,7 @@ def _check_slot_row(path: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
         ("minutes", row.minutes, limits.SLOT_ROW_MINUTES_MAX),
         ("count", row.count, len(row.offsets) or limits.SLOT_ROW_MINUTES_MAX // max(1, row.minutes)),
         ("capacity", row.capacity, limits.CAPACITY_MAX),
+        ("min_people", row.min_people, max(1, row.capacity) if row.exclusive else 1),
         *(("closed", number, row.count) for number in row.closed),
         *(("weekdays", number, 7) for number in row.weekdays),
     ):

@@ -306,6 +306,7 @@ class PreparedTemplate:
         values = self._values(variant, details) | self._draw_values(variant) | self._change_values(variant)
         values |= branding_values(branding, self._sender.base_url, with_cover=self.layout.cover)
         values["is_donation"] = variant.is_donation
+        values["is_voucher"] = self._event.spec.sells_only_vouchers
         values["brand"] = clean(branding.name)
         links_to_tickets = self.has_link and not variant.is_donation
         values["all_tickets"] = f"{self._sender.base_url}/tickets" if links_to_tickets else ""

@@ -177,13 +177,6 @@ class RebookingJob:
         target_id = context.params.to
         booking_id = old.booking if awaits_shared_transfer(old) else rebooking_booking_id(context.id)
         await self._replacements.claim(context.organizer, old, RebookingRecord(target_id, job=context.id))
-        # The new registration is copied from `old`, so put the chosen entry time into a local copy of it.
-        if slot := context.params.slot:
-            tickets = (
-                replace(ticket, slot=slot) if ticket.slot and not ticket.addon else ticket
-                for ticket in old.seats
-            )
-            old = replace(old, seats=tuple(tickets))
         try:
             return await self._replacements.register(
                 context,
@@ -192,6 +185,7 @@ class RebookingJob:
                 partial(replace, booking=booking_id, order=order_of(old)),
                 None,
                 context.params.network,
+                context.params.slot,
             )
         except Problem as problem:
             if not problem.is_retryable:

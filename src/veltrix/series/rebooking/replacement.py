@@ -10,6 +10,7 @@ registration are left to the job.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 import msgspec
@@ -119,11 +120,12 @@ class Replacements:
         amend_command: Callable[[Register], Register],
         buyer: Buyer | None = None,
         network: str | msgspec.UnsetType = UNSET,
+        slot: str | msgspec.UnsetType = UNSET,
     ) -> Registration:
         """Create the replacement at the event with the id `target_id`. Idempotent per job. Raises `Problem`.
 
         `amend_command` can modify the command before it is submitted. If a `buyer` is given, an invoice is
-        requested.
+        requested. `slot` is another entry time for the timed tickets.
         """
         cached_event = await self._event_cache.find(target_id)
         request = RequestIdentity(
@@ -132,7 +134,9 @@ class Replacements:
         command_id = self._submitter.command_id(request, cached_event)
         existing_decision = await self._ports.queries.decision(command_id)
         if existing_decision is None:
-            command = amend_command(await self._build_command(command_id, old, cached_event, buyer, network))
+            command = amend_command(
+                await self._build_command(command_id, old, cached_event, buyer, network, slot)
+            )
             envelope = self._submitter.envelope(request, cached_event, command, old.id.encode())
             await self._submitter.mail_limit.mark_rebooking(envelope, old)
             outcome = await self._submitter.gateway.append_and_wait(
@@ -228,6 +232,7 @@ class Replacements:
         target: CachedEvent,
         buyer: Buyer | None,
         network: str | msgspec.UnsetType,
+        slot: str | msgspec.UnsetType,
     ) -> Register:
         if old.status not in ACTIVE:  # it has ended since the job was started
             raise Problem("date_taken")
@@ -243,7 +248,7 @@ class Replacements:
         person.instead_of = DateBefore(old_start, person.booked_with_others(old))
         if not awaits_shared_transfer(old):  # otherwise the booking's mails still cover this occurrence
             person.quiet = person.listed = False
-        command = await self._copier.build_command(old, decrypted, target, command_id)
+        command = await self._copier.build_command(_with_entry_time(old, slot), decrypted, target, command_id)
         command.payment = payment_method_at(spec, old, self._ports.clock.now_ms()) or UNSET
         if buyer:
             body = _invoice_body(old, decrypted, person, buyer)
@@ -269,6 +274,14 @@ class Replacements:
             return None
         sequence = await latest_sequence(self._ports.queries, cached_event) + 1
         return EntryBefore(*person.calendar_uid_and_sequence(registration.id, sequence))
+
+
+def _with_entry_time(registration: Registration, slot: str | msgspec.UnsetType) -> Registration:
+    tickets = (
+        replace(ticket, slot=slot) if slot and ticket.slot and not ticket.addon else ticket
+        for ticket in registration.seats
+    )
+    return replace(registration, seats=tuple(tickets))
 
 
 def rebooking_booking_id(job: str) -> str:

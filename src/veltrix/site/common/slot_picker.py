@@ -143,12 +143,15 @@ class SlotPicker:
         spec = self._spec
         first_slot = options[0].slot
         row = first_slot.row
+        group_size = self._text["exclusive_range" if row.min_people > 1 else "exclusive"]
         detail = _joined(
             self._day_and_place(first_slot),
             self._format_duration(row.minutes)
             if row.offsets or row.exclusive or spec.is_addon_row(row)
             else "",
-            self._text["exclusive"].format(most=row.capacity) if row.exclusive and row.capacity > 1 else "",
+            group_size.format(least=row.min_people, most=row.capacity)
+            if row.exclusive and row.capacity > 1
+            else "",
             options[0].price,
             "" if any(self._view.free_in(option.slot) for option in options) else self._text["full"],
         )

@@ -28,7 +28,7 @@ from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.records.cache import FallbackCache
 from veltrix.schemas.recurrence import is_finite
-from veltrix.series.occupancy import occupancy_of
+from veltrix.series.occupancy import occupancy_of, places_left
 from veltrix.series.occurrence_generator import (
     active_occurrences,
     public_occurrences,
@@ -410,16 +410,18 @@ class SeriesPages:
     async def _next_occurrences(
         self, occurrences: Sequence[Occurrence], *, only_free: bool
     ) -> list[EventView]:
-        """The next public occurrences. With `only_free`, full ones are returned only if all are full."""
+        """The next public occurrences. With `only_free`, unavailable ones are returned only if all are."""
         available = list[EventView]()
-        full = list[EventView]()
+        unavailable = list[EventView]()
+        now_ms = self._clock.now_ms()
         for occurrence in occurrences[:_SEARCHED_MAX]:
             view = await self._load_event(occurrence)
             if view is not None and view.event.status in _PUBLIC_STATUSES:
-                (available if occupancy_of(view).free or not only_free else full).append(view)
+                is_free = occupancy_of(view).free and not _is_too_late_to_pay(view.event.spec, now_ms)
+                (available if is_free or not only_free else unavailable).append(view)
             if len(available) == _NEXT_SHOWN_MAX:
                 break
-        return available or full
+        return available or unavailable
 
     async def _pass_sale_event(self, series: Series) -> EventView | None:
         """Return the event that sells the series' passes (its id is `series.card`), if it is open."""
@@ -461,7 +463,10 @@ class SeriesPages:
         bookable = not page_view.closed and not page_view.waits
         note = page_view.closed or page_view.opens or words["series_waitlist"]
         if bookable and not page_view.opens:
-            note = words["series_left"].format(count=occupancy_of(view).free)
+            note = words["series_left"].format(count=places_left(view))
+        if bookable and not course_state and _is_too_late_to_pay(spec, now_ms):
+            note = words["transfers_ended"]
+            bookable = False
         if course_state not in ("", "free", "ask") and not page_view.opens:
             note = ""
             bookable = False
@@ -529,6 +534,15 @@ def course_price(
         choice = TicketChoice(first_step(view.event.spec, ticket_type.key))
         total_minor += quote(view.event.spec, [choice], fmt.now_ms, free_by_pool(view), applied).total_minor
     return fmt.money(total_minor, ticket_type.currency) if total_minor else ticket_type.price
+
+
+def _is_too_late_to_pay(spec: EventSpec, now_ms: int) -> bool:
+    """Whether the time for the only payment method is over, and no public ticket can be free."""
+    return not allows_booking(spec, now_ms) and all(
+        ticket_type.price_minor and ticket_type.minimum_minor is None
+        for ticket_type in spec.categories
+        if ticket_type.is_for_people and not ticket_type.needs_code
+    )
 
 
 def allows_booking(spec: EventSpec, now_ms: int) -> bool:

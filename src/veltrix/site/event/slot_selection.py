@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from veltrix.domain import limits
-from veltrix.domain.slots.timetable import Slot, clashing_slot, is_on_days_of
+from veltrix.domain.slots.timetable import Slot, clashing_slot, find_slot, is_on_days_of
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.slot_labels import slot_label
 from veltrix.ports.queries import EventView
@@ -51,6 +51,9 @@ class SlotSelection:
             if type_key in types_with_slots:
                 self._add_entry(type_key)
             self._add_addons(index, type_key, needs_addon_slot=type_key not in types_with_slots)
+        for key, people in self._taken.items():
+            if (slot := find_slot(self._spec, key)) and people < slot.row.min_people:
+                self.entry_fault = self._text["too_small"].format(least=slot.row.min_people)
 
     def _take(self, slot: Slot) -> bool:
         """Count one more use of the slot by this order, and return whether the slot has room for it."""

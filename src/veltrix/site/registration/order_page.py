@@ -212,7 +212,8 @@ class OrderPageBuilder:
         if self._is_rebooked:
             return str(self._text["status_moved"].format(count=len(self._tickets)))
         is_pass = self._sections["card"] and self._view.status == "confirmed"
-        return str(self._text["status_pass"]) if is_pass else self._view.status_text
+        pass_key = "status_voucher" if self._event.spec.sells_only_vouchers else "status_pass"
+        return str(self._text[pass_key]) if is_pass else self._view.status_text
 
     def _display_name(self, ticket: TicketView) -> str:
         """Return the attendee's name, or else a label with the ticket's position (`place`) in the order.

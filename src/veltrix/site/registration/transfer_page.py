@@ -252,6 +252,7 @@ class TicketTransferPages:
             "offer.html",
             event=page_view,
             facts=event_facts(as_scheduled(event.spec, schedule), fmt),
+            is_voucher=event.spec.sells_only_vouchers,
             pass_until=event.spec.sells_passes
             and fmt.day(valid_until_ms(event.spec, registration) - 1, event.spec.time_zone),
             giver=offer.giver or texts(language, "pages")["somebody"],

@@ -35,7 +35,7 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.ports.queries import EventView
 from veltrix.series.bookings.operations import BookingBody, DateIn
-from veltrix.series.occupancy import free_seats_for, occupancy_of
+from veltrix.series.occupancy import free_seats_for, occupancy_of, places_left
 from veltrix.site.common.event_view import EventPageView
 from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
@@ -325,7 +325,7 @@ class Basket(Checkout):
             DATE_PREFIX + page.id,
             format_start(view.event, self._fmt),
             text,
-            occupancy_of(view).free,
+            places_left(view),
             is_chosen,
         )
 

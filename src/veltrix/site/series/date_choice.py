@@ -8,7 +8,7 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import EventView
 from veltrix.registrations.access import RegistrationAccess
-from veltrix.series.occupancy import occupancy_of
+from veltrix.series.occupancy import places_left
 from veltrix.series.rebooking.offers import Rebookings, entry_times, has_room_for
 from veltrix.site.common.month_calendar import MonthCalendar, month_calendar, requested_month
 from veltrix.site.common.slot_picker import SlotGroup, SlotPicker
@@ -74,7 +74,7 @@ def _offered(view: EventView, registration: Registration, fmt: Formatter) -> Off
     title_and_venue = " · ".join(text.best(fmt.language) for text in (spec.title, spec.venue) if text)
     has_slots = any(ticket.slot for ticket in registration.tickets())
     when = fmt.day(*start, weekday=True) if has_slots else fmt.when(*start)
-    return OfferedDate(view.event.id, when, fmt.time(*start), occupancy_of(view).free, title_and_venue)
+    return OfferedDate(view.event.id, when, fmt.time(*start), places_left(view), title_and_venue)
 
 
 def _slot_groups(view: EventView, registration: Registration, fmt: Formatter) -> list[SlotGroup]:

@@ -51,7 +51,7 @@ from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import Contact, check_contact
-from veltrix.series.occupancy import free_seats_for
+from veltrix.series.occupancy import free_seats_for, places_left
 from veltrix.series.occurrence_generator import active_occurrences, upcoming_occurrences
 from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION, PassOperations
 from veltrix.series.passes.visits import Visit
@@ -217,14 +217,7 @@ class PassSections:
             gift_ticket=_gift_ticket(spec, visit_pass) if bookable else None,
             until=fmt.day(until_ms - 1, zone),  # the end is exclusive
             valid=now_ms < until_ms,
-            dates=[
-                BookableOccurrence(
-                    offer.event.id,
-                    fmt.when(offer.event.spec.starts_ms(), zone),
-                    free_seats_for(offer, type_key),
-                )
-                for offer in shown_offers
-            ],
+            dates=[_offered_occurrence(offer, type_key, fmt) for offer in shown_offers],
             booked=[await self._booked_visit_view(visit, visit_pass, fmt) for visit in reversed(upcoming)],
             past=[
                 await self._booked_visit_view(visit, visit_pass, fmt)
@@ -405,6 +398,14 @@ class PassPages:
         deduplication_key = f"{access.registration.id} withdrawn"
         if await self._mail_limit.admit(Allowance.ADDRESSES, contact.email, deduplication_key):
             await self._mailer.send(event.organizer, contact.email, "", mail, dedup_key=deduplication_key)
+
+
+def _offered_occurrence(view: EventView, type_key: str, fmt: Formatter) -> BookableOccurrence:
+    """If the time is chosen afterwards, a date shows only its day."""
+    spec = view.event.spec
+    start = spec.starts_ms(), spec.time_zone
+    when = fmt.day(*start, weekday=True) if type_key in spec.timed_ticket_types else fmt.when(*start)
+    return BookableOccurrence(view.event.id, when, min(free_seats_for(view, type_key), places_left(view)))
 
 
 def _gift_ticket(spec: EventSpec, visit_pass: Registration) -> int | None:

@@ -7,6 +7,7 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.console.kinds import ESCAPE_ROOMS, TOURS, create_and_open
+from tests.support.platform import order_body
 from tests.support.rescheduling import EventClient, open_event_client, settle
 from tests.support.series.series import fetch_dates
 from tests.support.slots import EVENING, escape_room
@@ -92,3 +93,24 @@ async def test_appointments_that_the_last_release_saved_for_later_can_be_continu
         await platform.organizer.put(f"/v1/drafts/{draft}", json={"title": "Blood drive", "fields": saved})
         fields = form_of(await (await sign_in()).open(f"/console/events/new?draft={draft}"))
         assert (fields["times"], fields["capacity"]) == ("14:00-19:00", "4")
+
+
+async def test_only_staff_can_book_a_private_slot_for_less_than_its_smallest_group():
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
+        created = await create_and_open(platform, member, ESCAPE_ROOMS | {"min_people": "2"})
+        event = EventClient(platform, created["id"])
+        player = {"category": "ticket", "slot": "lab/1"}
+        alone = order_body("Bo") | {"seats": [player]}
+        assert (await platform.register(event.id, alone)).status_code == 422
+        page = (await platform.public.get(f"/e/{event.id}?step=details&n.ticket=1&slot=lab/1")).text
+        assert "Your group only, 2 to 6" in page and "groups of 2 or more" in page
+        await event.order("Ada", [player | {"slot": "lab/2"}] * 2)
+        await event.call("POST", "/registrations", **alone)
+
+        fields = form_of(await member.open(f"{event.console}/slots/rows/lab/edit"))
+        assert fields["min_people"] == "2"
+        await member.send(fields | {"min_people": "7"})
+        assert member.page.status_code == 422
+        await member.send(fields | {"min_people": ""})
+        await event.order("Cy", [player | {"slot": "lab/3"}])

@@ -252,7 +252,7 @@ async def test_entry_times_limit_the_places_left_on_a_date(has_untimed_ticket):
         for number in 1, 2, 3:
             await book_visit(platform, bo_link, events[1], slot=f"entry/{number}")
         page = (await platform.public.get(f"/r/{ada_link}")).text
-        assert main_text(page).count("19:00 3 left") == 5
+        assert main_text(page).count("2031 3 left") == 5
         assert events[1] not in page
         dates = accepted(await platform.public.get(f"/v1/organizers/acme/series/{series}/dates"))["items"]
         assert [date["free"] for date in dates[:2]] == ([50, 47] if has_untimed_ticket else [3, 0])

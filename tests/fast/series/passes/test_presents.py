@@ -7,9 +7,11 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.rescheduling import event_with_mail, mails_after
 from tests.support.series.date_changes import fetch_registration
-from tests.support.series.passes import OFFER, book, buy_pass, create_pass_sale, post_as_holder
+from tests.support.series.passes import AT_DOOR, OFFER, book, buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.priced_series import accepted, priced_series, ticket_type
+from tests.support.series.series import create_weekly_series
 from tests.support.site.order_page import main_text
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -32,6 +34,7 @@ async def test_the_recipient_accepts_a_present_after_months_and_books_a_date(peo
         link = await buy_pass(platform, sale)
         page = (await platform.public.get(f"/r/{link}")).text
         assert "Party: gift voucher" in page
+        assert "Your gift voucher" in page
         assert "Give as a present" in page
         shared = await submit(
             platform, f"/r/{link}/offer", seat=re.search(r'name="seat" value="(\d+)"', page)[1]
@@ -40,7 +43,8 @@ async def test_the_recipient_accepts_a_present_after_months_and_books_a_date(peo
 
         wall_clock.move_to("2031-03-01T12:00")
         assert re.search(
-            r"Gift voucher.*Valid until \D*1 December", main_text((await platform.public.get(path)).text)
+            r"a gift voucher for you.*Valid until \D*1 December.*Accept voucher",
+            main_text((await platform.public.get(path)).text),
         )
         received = await submit(platform, path, **order_body("Bo")["contact"])
         new_link = re.search(r"/r/([\w-]+)", received.headers["location"])[1]
@@ -71,3 +75,17 @@ async def test_rules_13_offer_no_pass_with_one_visit():
         series, _ = await create_pass_sale(platform)
         refused = await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER | {"visits": 1})
         assert refused.json()["type"].endswith("upgrade_in_progress")
+
+
+async def test_mails_call_a_pass_with_one_visit_a_gift_voucher():
+    async with event_with_mail(**AT_DOOR) as organizer:
+        platform = organizer.platform
+        series = await create_weekly_series(platform, event=organizer.event)
+        sale = accepted(
+            await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER | {"visits": 1})
+        )
+        link = await buy_pass(platform, sale["event"])
+        giving = post_as_holder(platform, link, "transfer", contact=order_body("Bo")["contact"])
+        mails = await mails_after(organizer, giving)
+        assert "Your gift voucher now belongs" in mails["ada"]
+        assert "has given you a gift voucher" in mails["bo"]

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from tests.support.console.door_page import scan, wait_on_page
 from tests.support.console.in_browser import check_page, served_console
+from tests.support.series.date_changes import create_rebookable_series
 from tests.support.slots import EVENING, MUSEUM, programme_item, slot_order_body
 from veltrix.texts import texts
 
@@ -114,3 +115,16 @@ async def test_offline_check_in_validates_time_slots(tab):
         assert [kind for kind, _ in results] == ["look", "no", "look"]  # "look" is a warning
         assert all(text in results[0][1] for text in ("Too early", "Entry 19:30"))
         assert "Tour 20:00" in results[2][1]
+
+
+async def test_a_phone_shows_which_date_of_a_series_the_schedule_belongs_to(tab):
+    async with served_console() as (platform, url, link):
+        _, events = await create_rebookable_series(
+            platform, programme=[programme_item("lab", "19:00", "std")]
+        )
+        await tab.emulate(width=320, dark=False, language="en")
+        await tab.open(link)
+        await tab.follow(texts("en", "console")["sign_in"]["button"])
+        await tab.open(f"{url}/console/events/{events[1]}/slots")
+        assert await tab.run(r"/25\sMar/.test(document.querySelector('.heading').innerText)")
+        await check_page(tab)

@@ -6,6 +6,7 @@ host. `category` is the key of a ticket type.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -16,7 +17,7 @@ from veltrix.domain.commands import Register
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.programme import ticket_kind_key
 from veltrix.domain.outcomes import Refusal, StepResult
-from veltrix.domain.policies import slot_offered_until_ms
+from veltrix.domain.policies import Policy, slot_offered_until_ms
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.slots.timetable import Slot, clashing_slot, event_slots, find_slot, is_on_days_of
 
@@ -68,7 +69,15 @@ def with_chosen_slots(context: Context, body: Register) -> Register | StepResult
         if isinstance(slot, StepResult):
             return slot
         slots.append(slot)
-    return replace(body, slots=tuple(slots))
+    return _small_group_refusal(context, slots) or replace(body, slots=tuple(slots))
+
+
+def _small_group_refusal(context: Context, slot_keys: Sequence[str | None]) -> StepResult | None:
+    for key, people in Counter(slot_keys).items():
+        slot = find_slot(context.event.spec, key)
+        if slot and people < slot.row.min_people and context.enforces(Policy.SMALLEST_GROUP):
+            return refused(Refusal.SLOT_NOT_OFFERED, f"slot {key!r} needs {slot.row.min_people} people")
+    return None
 
 
 def ordered_slot(body: Register, index: int) -> str | UnsetType:
