@@ -411,9 +411,10 @@ class RegisterHandler:
         with one mail for a booking of `dates` occurrences, whose first command is `first_date`.
         """
         event = cached_event.event
-        await self._check_sold_separately(
-            event, public=source is Source.PUBLIC and dates == 1 and not incomplete
-        )
+        if not event.spec.are_donations(ticket.category for ticket in body.seats):
+            await self._check_sold_separately(
+                event, public=source is Source.PUBLIC and dates == 1 and not incomplete
+            )
         canonical_body, code = canonical_json(body), body.access_code
         body = body if is_clean_json(canonical_body) else sanitize_body(body)
         form, email, form_version = self._validate(event, body, source, incomplete)

@@ -184,7 +184,7 @@ async def test_buyers_read_that_a_sale_is_final(euros):
     async with running_platform() as platform:
         event = await platform.open_event(returning=False, categories=[ticket_type("std", euros)])
         assert (
-            "Tickets cannot be cancelled." in await fetch_details_step(platform, event, "n.std=1")
+            "Orders cannot be cancelled." in await fetch_details_step(platform, event, "n.std=1")
         ) == bool(euros)
 
 

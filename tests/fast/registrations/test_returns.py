@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import running_console
+from tests.support.console.browsing import running_console, submit_without_confirming
 from tests.support.console.money import figures
 from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.rescheduling import (
@@ -175,3 +175,46 @@ async def test_console_shows_a_cancelled_event_as_unrefunded_until_only_donation
         assert "money_kept" not in (await platform.organizer.get("/v1/tasks")).text
         await act(event, order, "money-returns")
         assert await owed_minor(event, order) == 6500
+
+
+@pytest.mark.parametrize("is_used", [False, True])
+@pytest.mark.parametrize(("choice", "refund_minor"), [("tickets", 4000), ("1", 6500)])
+async def test_cancelling_an_event_asks_whether_donations_are_refunded(is_used, choice, refund_minor):
+    async with running_console() as (platform, _, sign_in):
+        event = await open_event_client(platform, GALA)
+        order = await buy(event, TICKET, GIFT)
+        await act(event, order, "money-returns", percent=20)
+        if is_used:
+            await event.scan(order)
+        owner = await sign_in()
+        await settle()
+        text = await submit_without_confirming(owner, event.console, action="cancel")
+        assert ("Refund unused tickets" in text) == is_used
+        assert "Refund all tickets and keep the donations: €40" in text
+        assert "Refund everything, including €25 of donations: €65" in text
+        await owner.send({"action": "cancel", "return_money": choice})
+        assert await owed_minor(event, order) == refund_minor
+        assert "Refund cancelled tickets and donations" in await owner.open(f"{event.console}/actions")
+
+
+async def test_cancellation_mail_announces_no_refund_of_a_donation():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        await buy(event, GIFT)
+        await buy(event, TICKET, name="Bob")
+        sent = await mails_after(harness, event.call("POST", "/cancel"))
+        assert "about a refund" in sent["bob"] and "refund" not in sent["ada"]
+
+
+async def test_previous_holder_awaits_no_decision_about_a_donation():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        order = await buy(event, TICKET, GIFT)
+        contact = {"name": "Bob", "email": "bob@example.org"}
+        sent = await mails_after(harness, act(event, order, "transfer", contact=contact))
+        path = re.search(r"/r/\w+", sent["ada"])[0]
+        await event.call("POST", "/cancel")
+        await settle()
+        assert "yet to decide" in (await harness.platform.public.get(path)).text
+        await act(event, order, "money-returns", unused=True)
+        assert "yet to decide" not in (await harness.platform.public.get(path)).text

@@ -72,6 +72,12 @@ class Browser:
         return await self.send(form_of(self.page.text) | dict.fromkeys(checkboxes, "1"))
 
 
+async def submit_without_confirming(browser, path, **fields):
+    """Submit a form and return the next page, without confirming."""
+    await browser.open(path)
+    return (await browser.client.post(path, data=browser.hidden_fields() | fields)).text
+
+
 def mails(platform) -> list[tuple[str, EmailMessage]]:
     """Return the (recipient, mail) pairs that the console has queued for the notification service."""
     queued = []

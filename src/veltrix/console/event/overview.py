@@ -5,9 +5,10 @@ request. When an event is cancelled, that form's field `return_money` chooses th
 
 - "1" refunds everything, and "" postpones the refunds.
 - "unused" refunds the tickets that were not checked in.
+- "tickets" refunds all tickets, but no donations.
 - "remaining" refunds the rest of a multi-day event that is under way, starting at `from_day`.
 
-The two partial refunds need a recent version of the business rules, which `has_rules` checks.
+The partial refunds need a recent version of the business rules, which `has_rules` checks.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ from veltrix.invitations.schemas import InvitationPage
 from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.payments.online.operations import UnsentRefunds
 from veltrix.ports.access import Scope
-from veltrix.registrations.summaries import EventSummary
+from veltrix.registrations.summaries import EventSummary, PaymentTotals
 from veltrix.schemas.days import CancellationImpact
 from veltrix.schemas.events import EventOut, Seats
 from veltrix.web.problems import Problem
@@ -143,6 +144,8 @@ class OverviewPages:
                 body["from_day"] = fields.get("from_day", "")
             elif refund_choice == "unused":
                 body["unused"] = True
+            elif refund_choice == "tickets":
+                body |= {"action": "return_part", "percent": 100}
             job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event_id}/actions", body, key=key)
             return visitor.redirect(f"/console/events/{event_id}/jobs/{job.id}", success_key)
         return visitor.redirect(f"/console/events/{event_id}", success_key)
@@ -289,17 +292,8 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
         for minor in (payment_totals.returnable_minor - unsent.unsent_minor, unsent.unsent_minor)
     )
     payers, choice = payment_totals.payers - unsent.registrations, "return_money"
-    options = []
-    if (
-        impact.used_tickets
-        and not impact.from_day
-        and await visitor.console.has_rules(event.id, Fix.RESCHEDULING.since)
-    ):
-        amount = visitor.fmt.money(impact.unused_refund_minor, payment_totals.currency)
-        options = [
-            ("unused", words["return_unused"].format(money=amount)),
-            ("1", words["return_used_too"].format(money=money, count=impact.used_tickets)),
-        ]
+    options = [] if impact.from_day else await _refund_options(visitor, event, impact, payment_totals, money)
+    if options:
         if not _is_full_refund_promised(event, now_ms):
             options.append(("", words["return_later"]))
     elif _is_full_refund_promised(event, now_ms):
@@ -318,13 +312,33 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
         return ask_confirmation(
             visitor, event, fields, question, people, choice=choice, note=note, options=options
         )
-    elif _is_occurrence(event):
+    if _is_occurrence(event) and not (impact.used_tickets or _is_full_refund_promised(event, now_ms)):
         note = f"{words['date_choice']} {note}".strip()
     if unsent.unsent_minor:
         note = f"{visitor.text['bulk']['unsent'].format(amount=unsent_amount)} {note}".strip()
     return ask_confirmation(
         visitor, event, fields, question, people, str(payers), money, choice, note=note, options=options
     )
+
+
+async def _refund_options(
+    visitor: Visitor, event: EventOut, impact: CancellationImpact, totals: PaymentTotals, full_refund: str
+) -> list[tuple[str, str]]:
+    """Return the refunds to choose from, smallest first, if there are used tickets or donations."""
+    words = visitor.text["questions"]["choices"]
+    options = []
+    if impact.used_tickets and await visitor.console.has_rules(event.id, Fix.RESCHEDULING.since):
+        unused = visitor.fmt.money(impact.unused_refund_minor, totals.currency)
+        options.append(("unused", words["return_unused"].format(money=unused)))
+    if totals.donated_minor and await visitor.console.has_rules(event.id, Fix.UNIFORM_RETURNS.since):
+        tickets_minor = max(0, totals.returnable_minor - totals.donated_minor - totals.undecided_minor)
+        tickets = visitor.fmt.money(tickets_minor, totals.currency)
+        donations = visitor.fmt.money(totals.donated_minor, totals.currency)
+        options.append(("tickets", words["return_tickets"].format(money=tickets)))
+        options.append(("1", words["return_donations_too"].format(money=full_refund, amount=donations)))
+    elif options:
+        options.append(("1", words["return_used_too"].format(money=full_refund, count=impact.used_tickets)))
+    return options
 
 
 async def _cancellation_note(

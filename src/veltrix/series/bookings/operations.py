@@ -374,7 +374,7 @@ class BookingOperations:
     async def _admit(self, request: HttpRequest, cached_events: list[CachedEvent], body: BookingBody) -> None:
         """Raise `Problem` if a new booking of these events is not accepted now."""
         if request.key is None:
-            await self._require_whole_course(cached_events)
+            await self._require_whole_course(cached_events, body)
             if len(cached_events) > 1 and (
                 faults := await self._separate_booking_faults(cached_events, body, request.language)
             ):
@@ -410,11 +410,12 @@ class BookingOperations:
                 )
         return faults
 
-    async def _require_whole_course(self, cached_events: list[CachedEvent]) -> None:
-        """Raise `Problem` if these events are only a part of a course, which is sold only as a whole."""
+    async def _require_whole_course(self, cached_events: list[CachedEvent], body: BookingBody) -> None:
+        """Raise `Problem` if the tickets are for a part of a course, which is sold only as a whole."""
         required_ids = set[str]()
-        for cached in cached_events:
-            if cached.event.id not in required_ids:
+        for cached, occurrence in zip(cached_events, body.dates, strict=True):
+            is_donation = cached.event.spec.are_donations(ticket.category for ticket in occurrence.seats)
+            if not is_donation and cached.event.id not in required_ids:
                 required_ids.update(await self._series_reader.course_events(cached.event))
         if not required_ids <= {cached.event.id for cached in cached_events}:
             raise Problem("only_together")

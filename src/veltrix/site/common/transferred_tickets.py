@@ -20,6 +20,7 @@ from veltrix.domain.accounts.account import Account, Handover
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.bookings import shared_deadline_ms
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
+from veltrix.domain.money.returns import donated_funds
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.bridge.accounts import is_first_buyer, previous_order
 from veltrix.domain.statement import orders_statement
@@ -130,11 +131,15 @@ def transferred_view(
     spec = access.cached_event.event.spec
     orders = {part.order for part in parts}
     statement = orders_statement(orders, [(part.event, part.registration) for part in parts])
-    cancelled = orders_statement(
-        orders,
-        [(part.event, part.registration) for part in parts if part.event.status is EventStatus.CANCELLED],
+    cancelled_parts = [part for part in parts if part.event.status is EventStatus.CANCELLED]
+    cancelled = orders_statement(orders, [(part.event, part.registration) for part in cancelled_parts])
+    donated_minor = sum(
+        funds.amount_minor
+        for part in cancelled_parts
+        for funds in donated_funds(part.registration)
+        if funds.order == part.order
     )
-    awaits_decision = cancelled.total_minor > cancelled.fee_minor
+    awaits_decision = cancelled.total_minor > cancelled.fee_minor + donated_minor
     view = payment_view(statement, spec.time_zone, fmt, awaits_decision=awaits_decision)
     if view is None:
         return None

@@ -8,7 +8,7 @@ step has sold out. Hidden fields record what was displayed for each date:
 - `total.<event id>` is the date's total.
 - `without.<event id>` lists the fields that do not apply to the date, such as a used-up access code.
 
-A donation is ordered once, with the earliest date.
+A donation is ordered once, with the earliest date. Without tickets, the other dates are not booked.
 
 The API request is built from the form alone, so a resubmitted form produces the same request, even if the
 first submission took the last seat.
@@ -163,8 +163,6 @@ class Basket(Checkout):
         """The message that explains why the selection cannot be booked; empty if it can."""
         if not self.dates:
             return str(self._text["several_none"])
-        if self.is_donation and len(self.dates) > 1:
-            return str(self._text["no_ticket"])
         return super().obstacle or " ".join(filter(None, map(self._unbookable_reason, self.dates)))
 
     def _unbookable_reason(self, date: Checkout) -> str:
@@ -297,8 +295,9 @@ class Basket(Checkout):
     @property
     def chosen_rows(self) -> list[DateRow]:
         """The rows of the chosen dates, with notes on unusual totals and unavailable add-ons."""
-        (common_total_minor, _), rows = Counter(date.total_minor for date in self.dates).most_common()[0], []
-        for date in self.dates:
+        dates = [date for date in self.dates if date.quote.lines] or self.dates
+        (common_total_minor, _), rows = Counter(date.total_minor for date in dates).most_common()[0], []
+        for date in dates:
             waiting = (line.title for line in date.lines if line.waits)
             missing = self._fmt.comma.join(
                 dict.fromkeys((*waiting, *self._unavailable_choices(date).values()))
@@ -347,6 +346,8 @@ def booking_body(
         body = register_body_from_form(fields, event.spec, language, locale)
         if event is not min(events, key=_date_order):
             body.seats = [seat for seat in body.seats if not event.spec.is_donation(seat.category)]
+            if not body.seats:
+                continue
         bodies.append(body)
         shown_minor = whole_number(values.get(f"total.{event.id}", ""))
         dates.append(

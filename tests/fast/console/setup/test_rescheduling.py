@@ -8,19 +8,13 @@ field `sure`). `settle` lets background jobs finish.
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.console.browsing import running_console
+from tests.support.console.browsing import running_console, submit_without_confirming
 from tests.support.rescheduling import EVENT_WITH_SLOTS, EventClient, open_event_client, settle
 from tests.support.slots import DAY_TICKETS, EVENING
 
 ONE_HOUR_LATER = {"begins": "2031-10-04T20:00", "ends": "2031-10-04T23:00"}
 FESTIVAL = {"starts_at": "2031-06-06T12:00", "ends_at": "2031-06-08T18:00"}
 CLOCK_CHANGE_NIGHT = {"starts_at": "2031-10-25T20:00", "ends_at": "2031-10-26T08:00"}
-
-
-async def submit_without_confirming(browser, path, **fields):
-    """Submit a form and return the next page, without confirming."""
-    await browser.open(path)
-    return (await browser.client.post(path, data=browser.hidden_fields() | fields)).text
 
 
 async def test_confirmation_lists_everything_that_moves_with_the_event():

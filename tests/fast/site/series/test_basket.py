@@ -230,6 +230,31 @@ async def test_a_donation_is_charged_once_for_several_dates():
         ]
 
 
+@pytest.mark.parametrize("is_course", [False, True])
+async def test_a_donation_without_tickets_is_ordered_for_the_first_date(is_course):
+    async with running_platform() as platform:
+        gift = STANDARD | {"key": "gift", "pools": [], "admits": 0}
+        path, events = await three_dates(
+            platform, **YOGA | {"categories": [gift, STANDARD], "returning": False}
+        )
+        series = f"/v1/series/{path.split('/')[3]}"
+        assert (await platform.organizer.patch(series, json={"only_together": is_course})).is_success
+        page = await details_page(platform, path, {"n.gift": 1})
+        for _ in range(2):
+            response = await submit(platform, path, page)
+            assert response.status_code == 303, main_text(response.text)
+        assert "ticket" not in main_text(page).lower()
+        assert "Thank you" in (await platform.public.get(response.headers["location"])).text
+        lists = [
+            (await platform.organizer.get(f"/v1/events/{event}/registrations")).json() for event in events
+        ]
+        assert [[order["payment"]["total_minor"] for order in orders["items"]] for orders in lists] == [
+            [2_000],
+            [],
+            [],
+        ]
+
+
 async def test_a_ticket_that_one_date_lacks_is_not_replaced_by_another():
     async with running_platform() as platform:
         box = STANDARD | {"key": "box", "pools": ["mats"]}
