@@ -5,6 +5,7 @@ except for the differences that an `ExpectedChange` entry allows and explains.
 """
 
 import io
+import re
 import subprocess
 import textwrap
 import zipfile
@@ -42,13 +43,11 @@ echo s3cret | /opt/veltrix/bin/veltrix setup tickets.example.org you@example.org
 """
 EXPECTED_UPDATE_CHANGES: list[ExpectedChange] = []
 SALES_PAUSED = "a restore pauses online sales if the payment provider does not respond"
-EVENTS = r"/v1/events(/\w+|\?.*)"
+EVENTS = r"/v1/events(/\w+(/reschedule-impact)?|\?.*)"
 EXPECTED_RESTORE_CHANGES = [
-    ExpectedChange(SALES_PAUSED, EVENTS, r"(items\[\]\.)?status", before="open", today="closed"),
-    ExpectedChange(SALES_PAUSED, EVENTS, r"(items\[\]\.)?(version|changed_at)"),
+    ExpectedChange(SALES_PAUSED, EVENTS, r"(items\[\]\.|event\.)?status", before="open", today="closed"),
+    ExpectedChange(SALES_PAUSED, EVENTS, r"(items\[\]\.|event\.)?(version|changed_at)"),
     ExpectedChange(SALES_PAUSED, r".*/other-dates\?.*", r"items\[\]", today=None),
-    ExpectedChange(SALES_PAUSED, r".*/reschedule-impact", r"event\.status", before="open", today="closed"),
-    ExpectedChange(SALES_PAUSED, r".*/reschedule-impact", r"event\.(version|changed_at)"),
     ExpectedChange("organizers check what a restore may have lost", r".*/restore-tasks"),
     ExpectedChange(
         "open refunds may have been sent", field=r"items\[\]\.unconfirmed", before=False, today=True
@@ -110,5 +109,14 @@ async def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
         for change in differences(before, rolled_back)
         if not any(entry.explains(change) for entry in EXPECTED_RESTORE_CHANGES)
     ] == []
-    changed_events = {change.path for change in differences(before, rolled_back) if change.field == "version"}
-    assert all(event["payment"]["online"] for key, event in before.items() if key.path in changed_events)
+    changed_events = {
+        re.search(r"evt_\w+", f"{change.path} {change.about}")[0]
+        for change in differences(before, rolled_back)
+        if re.fullmatch(EVENTS, change.path)
+    }
+    assert changed_events
+    assert changed_events <= {
+        event["id"]
+        for request, event in before.items()
+        if re.fullmatch(r"/v1/events/\w+", request.path) and (event.get("payment") or {}).get("online")
+    }
