@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
+from veltrix.cli.common.organizers import check_organizer, refuse_alias
 from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
-from veltrix.cli.keys import check_organizer
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.settings import OnUnknown, Scheme
 
@@ -61,6 +61,7 @@ def create(
     """Create an endpoint and print its secret, which is shown only once."""
     check_organizer(organizer)
     config = platform_config(file, data)
+    refuse_alias(config, organizer)
     fields: dict[str, Any] = {
         "url": url, "kinds": kind or [], "ordered": ordered, "scheme": scheme, "description": description,
     }  # fmt: skip
@@ -91,6 +92,7 @@ def list_(
 ) -> None:
     """List endpoints with their state."""
     config = load_config(file, data=data).config
+    refuse_alias(config, organizer)
 
     async def read(ports: NotificationPorts) -> list[dict[str, Any]]:
         endpoints = await ports.notification_settings.endpoints(organizer)

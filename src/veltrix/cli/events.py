@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, platform_config
+from veltrix.cli.common.organizers import refuse_alias
 from veltrix.domain import limits
 from veltrix.ports.paging import all_events
 
@@ -26,6 +27,7 @@ def list_(
 ) -> None:
     """List events by organizer and start, with their tickets."""
     config = platform_config(file, data)
+    refuse_alias(config, organizer)
     from veltrix.cli.common.output import console, print_json, print_table
 
     rows = [_event_json(view) for view in _events(config, organizer)]

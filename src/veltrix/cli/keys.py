@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
@@ -18,7 +17,7 @@ from veltrix.cli.common.options import (
     platform_config,
     platform_urls,
 )
-from veltrix.domain.organizer_names import FORMER_CANARY_ORGANIZER, ORGANIZER_PATTERN
+from veltrix.cli.common.organizers import check_organizer, refuse_alias
 from veltrix.ports.access import Scope
 
 if TYPE_CHECKING:
@@ -30,35 +29,6 @@ T = TypeVar("T")
 LABEL_MAX_CHARS: Final = 200
 
 app = typer.Typer(help="Manage API keys.", no_args_is_help=True)
-
-
-def check_organizer(organizer: str) -> None:
-    """Raise a usage error for an invalid organizer name."""
-    if not ORGANIZER_PATTERN.fullmatch(organizer):
-        raise typer.BadParameter(
-            f"{organizer!r} is not a valid organizer name; use up to 64 lower-case letters, digits and "
-            "hyphens",
-            param_hint="--organizer",
-        )
-
-
-async def refuse_alias(config: Config, organizer: str) -> None:
-    """Raise a usage error if the name is an alias, whose links lead to another organizer."""
-    from veltrix.adapters.system import SystemClock, SystemEntropy
-    from veltrix.ops.stores import documents, links_signer
-    from veltrix.records.brandings import BrandingStore
-
-    if not os.access(config.secrets.master_key_file, os.R_OK):  # API keys can be created without it
-        return
-    async with documents(config) as store:
-        if (
-            organizer
-            in await BrandingStore(store, links_signer(config), SystemEntropy(), SystemClock()).aliases()
-        ):
-            raise typer.BadParameter(
-                f"{organizer!r} is an alias; use the stored name {FORMER_CANARY_ORGANIZER}, or another name",
-                param_hint="--organizer",
-            )
 
 
 @app.command("create")
@@ -80,13 +50,13 @@ def create(
             f"a label must be one line of at most {LABEL_MAX_CHARS} characters", param_hint="--label"
         )
     config = platform_config(file, data)
+    refuse_alias(config, organizer)
     from veltrix.adapters.system import SystemClock, SystemEntropy
     from veltrix.web.authentication import new_api_key
 
     stored, key = new_api_key(organizer, scope or [Scope.WRITE], SystemEntropy(), SystemClock(), label)
 
     async def add(access: Access) -> None:
-        await refuse_alias(config, organizer)
         await access.add(stored)
 
     _with_key_store(config, add)

@@ -17,7 +17,7 @@ from veltrix.cli.common.options import (
     platform_config,
     platform_urls,
 )
-from veltrix.cli.keys import check_organizer, refuse_alias
+from veltrix.cli.common.organizers import check_organizer, refuse_alias
 from veltrix.ports.members import Role
 
 if TYPE_CHECKING:
@@ -46,6 +46,7 @@ def invite(
     """
     check_organizer(organizer)
     config = platform_config(file, data)
+    refuse_alias(config, organizer)
     from veltrix.console.common.sessions import Profile
     from veltrix.formatting.email_addresses import InvalidAddress, accepted_email
 
@@ -55,7 +56,6 @@ def invite(
         raise typer.BadParameter(f"{email!r} is not a valid e-mail address", param_hint="--email") from error
 
     async def add(sign_ins: SignIns) -> str:
-        await refuse_alias(config, organizer)
         # Members are looked up by a keyed hash of their address, which `sign_ins.address` computes.
         memberships = await sign_ins.members.by_address(sign_ins.address_hash(address)) if address else []
         existing = next((candidate for candidate in memberships if candidate.organizer == organizer), None)
@@ -84,6 +84,7 @@ def list_(
 ) -> None:
     """List an organizer's members."""
     config = load_config(file, data=data).config
+    refuse_alias(config, organizer)
     from veltrix.cli.common.output import console, print_json
 
     async def read(sign_ins: SignIns) -> list[dict[str, Any]]:

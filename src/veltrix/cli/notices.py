@@ -12,6 +12,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
+from veltrix.cli.common.organizers import refuse_alias
 from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
 from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.paging import all_deliveries
@@ -75,6 +76,7 @@ def list_(  # noqa: PLR0913 - one parameter per CLI option
 ) -> None:
     """List or search notices, newest first."""
     config = load_config(file, data=data).config
+    refuse_alias(config, organizer)
 
     async def read(ports: NotificationPorts) -> list[Delivery]:
         from dataclasses import replace
@@ -214,6 +216,7 @@ def _request_action(
     from veltrix.cli.common.output import print_json, print_text
 
     config = platform_config(file, data)
+    refuse_alias(config, organizer)
 
     async def request(ports: NotificationPorts) -> list[dict[str, Any]]:
         from veltrix.adapters.system import SystemClock

@@ -13,6 +13,7 @@ import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
+from veltrix.cli.common.organizers import refuse_alias
 from veltrix.cli.common.stores import (
     CLI_AUTHOR,
     problem_to_failure,
@@ -48,6 +49,7 @@ def add(
 ) -> None:
     """Stop sending mail to an address. Only its keyed hash is stored."""
     config = platform_config(file, data)
+    refuse_alias(config, organizer)
 
     async def suppress(ports: NotificationPorts) -> tuple[dict[str, Any], bool]:
         from veltrix.messaging.suppressions import SuppressBody, suppression_out
@@ -75,6 +77,7 @@ def list_(
 ) -> None:
     """List suppressed addresses by hash; the addresses are not stored."""
     config = load_config(file, data=data).config
+    refuse_alias(config, organizer)
 
     async def read(ports: NotificationPorts) -> list[dict[str, Any]]:
         from veltrix.messaging.suppressions import suppression_out
@@ -118,6 +121,7 @@ def remove(
 ) -> None:
     """Send mail to an address again, and delete its record of bounces."""
     config = platform_config(file, data)
+    refuse_alias(config, organizer)
 
     async def unsuppress(ports: NotificationPorts) -> None:
         from veltrix.ops.returned_mail import create_suppression_service

@@ -41,6 +41,7 @@ async def test_alias_replaces_the_stored_name_on_pages_and_sells_tickets():
             "/e/jazz/concert",
             "/e/jazz/calendar.ics",
             f"/series/jazz/{series_slug}",
+            "/console/branding",
             "/console/website",
             f"/console/events/{event}/share",
             f"/console/series/{series}/share",
