@@ -13,10 +13,12 @@ from veltrix.door.access import DoorLinkList
 from veltrix.messaging.webhook_endpoints import EndpointPage
 from veltrix.organizers.api_keys import ApiKeyOut, ApiKeyPage
 from veltrix.ports.members import Role
+from veltrix.schemas.events import EventPage
+from veltrix.site.event.event_previews import PreviewOut
 
 
 class RemainingAccess(NamedTuple):
-    kind: Literal["key", "link", "webhook"] | Role
+    kind: Literal["key", "link", "preview", "webhook"] | Role
     """A role stands for another member's account."""
     path: str
     """The resource's path in the API."""
@@ -44,15 +46,31 @@ async def remaining_access(
     found = await _keys(api)
     if role != Role.MANAGER or loses_events:
         found += await _links(api) + await _webhooks(api)
-    team = await api.read(MemberPage, "/v1/members")
+    if role in (Role.DOOR, "") or loses_events:
+        found += await _previews(api)
+    team = (await api.read(MemberPage, "/v1/members")).items
+    origins: set[str | UnsetType] = {member.id}
+    if member.role is Role.OWNER:  # An unknown or former creator could be this owner or an invitee.
+        origins |= {access.created_by for access in found} | {other.created_by for other in team}
+        origins -= {other.id for other in team if other.id != member.id}
     # Each invitee could be the member's second account.
-    invitees = [other for other in team.items if other.created_by == member.id and other.id != reviewer_id]
-    creators = {member.id, UNSET, *(invitee.id for invitee in invitees)}
+    invitees = _invitees(origins, [other for other in team if other.id not in (member.id, reviewer_id)])
+    creators = {UNSET, *origins, *(invitee.id for invitee in invitees)}
     # Only its creator has seen a key, but a manager can copy anybody's link and redirect anybody's webhook.
     has_managed = member.role in (Role.OWNER, Role.MANAGER)
     return [
         access for access in found if access.created_by in creators or (has_managed and access.kind != "key")
     ] + [_account(invitee) for invitee in invitees]
+
+
+def _invitees(inviters: set[str | UnsetType], team: list[MemberOut]) -> list[MemberOut]:
+    """Return the members whom the inviters invited, directly or through other members."""
+    invitees = []
+    while invited := [member for member in team if member.created_by in inviters]:
+        invitees += invited
+        inviters = {member.id for member in invited}
+        team = [member for member in team if member.id not in inviters]
+    return invitees
 
 
 def _account(member: MemberOut) -> RemainingAccess:
@@ -74,6 +92,20 @@ async def _links(api: MemberApi) -> list[RemainingAccess]:
         )
         for link in (await api.read(DoorLinkList, "/v1/doors")).items
     ]
+
+
+async def _previews(api: MemberApi) -> list[RemainingAccess]:
+    """Return the drafts' preview links. The whole team shares each link, so it has no creator."""
+    previews = []
+    cursor: str | None = ""
+    while cursor is not None:
+        drafts = await api.read(EventPage, "/v1/events", status="draft", cursor=cursor)
+        for draft in drafts.items:
+            path = f"/v1/events/{draft.id}/preview"
+            if (await api.read(PreviewOut, path)).url:
+                previews.append(RemainingAccess("preview", path, "", UNSET, draft.id))
+        cursor = drafts.next_cursor
+    return previews
 
 
 async def _webhooks(api: MemberApi) -> list[RemainingAccess]:

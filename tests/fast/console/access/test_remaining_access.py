@@ -5,6 +5,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import running_console
+from tests.support.platform import EVENT
 from veltrix.console.common.api import key_of
 from veltrix.ports.members import Role
 
@@ -133,3 +134,60 @@ async def test_keys_are_offered_with_their_permissions():
         owner = await sign_in()
         await ask(owner, member, {"action": "remove"})
         assert "manage the team and API keys, change events and people" in owner.page.text
+
+
+@pytest.mark.parametrize("friend_has_left", [False, True])
+async def test_invitees_of_invitees_are_offered_with_their_keys(friend_has_left):
+    async with running_console() as (platform, sign_ins, sign_in):
+        await sign_in()
+        (member,) = await sign_ins.members.members("acme")
+        owner, inviter, accounts, keys = await sign_in(), member, [], []
+        for name in "Friend", "Second", "Third":
+            secret, key = await create_key(owner, name)
+            creators, key_id = platform.service.foundation.creators, key.rpartition("/")[2]
+            await creators.remove("acme", key_id)
+            await creators.add(key_of(inviter), key_id)
+            invited = await post(platform, secret, "/v1/members", {"name": name, "role": "owner"})
+            inviter = await sign_ins.members.member(invited["member"]["id"])
+            accounts.append(f"/v1/members/{inviter.id}")
+            keys.append(key)
+        secret, _ = await create_key(owner, "Website")
+        await post(platform, secret, "/v1/members", {"name": "Unrelated", "role": "owner"})
+        if friend_has_left:
+            assert (await platform.organizer.delete(accounts.pop(0))).is_success
+
+        listed = await ask(owner, member, {"action": "remove"})
+        assert {path for path in listed if "members" in path} == set(accounts)
+        assert listed.keys() >= set(keys)
+
+
+@pytest.mark.parametrize("role", [Role.OWNER, Role.VIEWER])
+async def test_accounts_with_an_unknown_inviter_are_offered_when_an_owner_leaves(role):
+    async with running_console() as (_, sign_ins, sign_in):
+        await sign_in(role)
+        (member,) = await sign_ins.members.members("acme")
+        await sign_in(Role.MANAGER)
+        listed = await ask(await sign_in(), member, {"action": "remove"})
+        assert [listed[path] for path in listed if "members" in path] == (
+            [False] if role is Role.OWNER else []
+        )
+
+
+async def test_preview_link_is_offered_when_the_member_can_no_longer_see_the_draft():
+    async with running_console() as (platform, sign_ins, sign_in):
+        await sign_in(Role.MANAGER)
+        (member,) = await sign_ins.members.members("acme")
+        owner = await sign_in()
+        await platform.open_event()
+        await platform.organizer.post("/v1/events", json=EVENT | {"slug": "unshared"})
+        draft = (await platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
+        preview = f"/v1/events/{draft}/preview"
+        url = (await platform.organizer.post(preview)).json()["url"]
+        assert (await platform.client().get(url)).status_code == 200
+
+        assert preview not in await ask(owner, member, {"role": "viewer"})
+        listed = await ask(owner, member, {"action": "remove"})
+        assert [path for path in listed if "preview" in path] == [preview]
+        assert "Preview link · " in owner.page.text
+        await owner.send({preview: "1"})
+        assert (await platform.client().get(url)).status_code == 404
