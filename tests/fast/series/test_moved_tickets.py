@@ -7,6 +7,7 @@ asserts success and returns the JSON body.
 
 import asyncio
 from random import Random
+from unittest.mock import patch
 
 import pytest
 
@@ -271,13 +272,11 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
             process = Process(simulation)
             await process.run(start_counting_writes(process))
             process.writes_left = writes
-            if await process.post(f"/v1/registrations/{link}/other-dates", json={"event": target}):
-                if interrupted_states >= intermediate_states:
-                    return
-                # The main process claimed the job first, and made the remaining writes. Try again.
-                process.kill()
-                await asyncio.sleep(120)
-                continue
+            with patch.dict(platform.service.jobs.kinds, clear=True):  # or the main process may claim the job
+                response = await process.post(f"/v1/registrations/{link}/other-dates", json={"event": target})
+            if response:
+                assert interrupted_states >= intermediate_states
+                return
             writes += 1
             await asyncio.sleep(0.2)
             statuses = [
@@ -292,7 +291,7 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
             assert statuses.count("confirmed") == sum(await simulation.taken([origin, target])) == order_count
             payment = (await fetch_registration(platform, await move(platform, link, target)))["payment"]
             assert (payment["total_minor"], payment["paid_minor"]) == (2000, 2000)
-        pytest.fail(f"the request never ends, or was interrupted only in the states {interrupted_states}")
+        pytest.fail("the request never ends")
 
     simulate(scenario, seed, rules)
 

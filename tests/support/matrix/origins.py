@@ -74,7 +74,11 @@ SAMPLES = FORM_SAMPLES | {
     "metadata": {"metadata": {"crm": "7"}},
     "days": {"days": DAYS, "ends_at": DAYS[-1]["ends_at"], **_second_type(days=["day-2"])},
     "slots": {"programme": [programme_item("entry", "19:00", "std")]},
-    "room": {"programme": [programme_item("lab", "19:00", "std", offsets=[0, 45, 120], exclusive=True)]},
+    "room": {
+        "programme": [
+            programme_item("lab", "19:00", "std", offsets=[0, 45, 120], exclusive=True, min_people=2)
+        ]
+    },
     "seats": {"hall": "[main]\nA-C: 1-8"},
     "check-in list": {"check_in_lists": [{"key": "bar", **PERIOD}]},
     "quantity discount": {"quantity_discounts": [{"min_tickets": 2, "percent": 50}]},
