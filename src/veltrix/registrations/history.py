@@ -167,6 +167,7 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     name: str | None = None
     seat: int | UnsetType = UNSET  # the ticket's number
     category: str | UnsetType = UNSET  # the key of the ticket type
+    slot: str | UnsetType = UNSET
     amount_minor: int | UnsetType = UNSET
     currency: str | UnsetType = UNSET
     reason: str | UnsetType = UNSET
@@ -294,9 +295,11 @@ class HistoryOperations:
             entry.reason = _money_reason(fact)
             if fact.seat is not None:
                 entry.seat = fact.seat
-                tickets = {ticket.number: ticket for ticket in registration.seats}
-                if fact.kind in _FACTS_WITH_TICKET_TYPE and fact.seat in tickets:
-                    entry.category = tickets[fact.seat].category
+                ticket = next((each for each in registration.seats if each.number == fact.seat), None)
+                if ticket and fact.kind in _FACTS_WITH_TICKET_TYPE:
+                    entry.category, entry.slot = ticket.category, ticket.slot
+                elif ticket and ticket.addon is not UNSET:
+                    entry.slot = ticket.slot
             if amount_minor:
                 entry.amount_minor, entry.currency = amount_minor, registration.seats[0].currency
             timeline.append((numbered.log_time_ms, entry))

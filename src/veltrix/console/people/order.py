@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from urllib.parse import quote, urlencode
 
+from msgspec import UnsetType
+
 from veltrix.console.common.events import read_event, ticket_type_titles
 from veltrix.console.common.pages import Visitor
 from veltrix.console.common.seats import seat_labels
@@ -83,7 +85,9 @@ class Order:
         The slot alone names an add-on, and the seat alone a further member of a group.
         """
         omits_type = (ticket.slot and ticket.addon_to) or (ticket.spot and ticket.part_of)
-        keys = ("" if omits_type else ticket.category, ticket.slot, ticket.spot)
+        return self.join_titles(None if omits_type else ticket.category, ticket.slot, ticket.spot)
+
+    def join_titles(self, *keys: str | UnsetType | None) -> str:
         return " · ".join(self.titles.get(key, key) for key in keys if key)
 
     def seat_label(self, ticket: SeatOut) -> str:

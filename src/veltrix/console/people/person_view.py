@@ -7,9 +7,10 @@ actions the menus offer.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime
+from itertools import groupby
 
 from veltrix.console.common.pages import Visitor
 from veltrix.console.people.answers_view import (
@@ -24,6 +25,7 @@ from veltrix.console.people.order import Action, Order, api_path
 from veltrix.console.people.person_rows import status_badge, status_of
 from veltrix.console.people.warnings import alerts_of
 from veltrix.domain.draws.protocol import short_entry
+from veltrix.domain.facts import FactKind
 from veltrix.invoices.operations import InvoiceList
 from veltrix.kit.parts import Badge
 from veltrix.ports.access import Scope
@@ -44,6 +46,29 @@ class TicketRow:
     badge: Badge | None
     answers: QuestionAnswerPairs
     menu: Sequence[Action]
+
+
+@dataclass(frozen=True, slots=True)
+class TicketLine:
+    """A single ticket or a whole group."""
+
+    first: TicketRow
+    extras: list[TicketRow] = field(default_factory=list)
+    """The add-ons of the first ticket."""
+    members: list[TicketRow] = field(default_factory=list)
+    """A group's further tickets, each followed by its add-ons."""
+
+    @property
+    def people(self) -> int:
+        return 1 + sum(not row.seat.addon_to for row in self.members)
+
+    @property
+    def members_differ(self) -> bool:
+        """Whether collapsing the members would hide a name, an answer, an add-on or another status."""
+        return any(
+            row.seat.attendee or row.answers or row.seat.addon_to or row.badge != self.first.badge
+            for row in self.members
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,10 +99,10 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         entry=_lottery_text(visitor, order),
         menu=list(_menu(visitor, order)),
         alerts=await alerts_of(visitor, order),
-        tickets=[
+        lines=_ticket_lines(
             _ticket(visitor, order, ticket, answers[ticket.number])
             for ticket in sort_with_extras(registration.seats)
-        ],
+        ),
         answers=answers[0],  # key 0 has the order's own answers; the other keys are ticket numbers
         # `card` is set if the order is a multi-visit pass.
         pass_until=registration.card and last_valid_day(event, registration.card),
@@ -85,7 +110,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         documents=documents_view(visitor, order, invoices),
         kept=describe_retained_invoices(visitor, invoices.items),
         note=await visitor.api.read(NoteOut, f"{path}/note"),
-        history=[_history_row(visitor, order, invoices, entry) for entry in history.items],
+        history=list(_history_rows(visitor, order, invoices, history)),
     )
 
 
@@ -142,6 +167,23 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
         yield Action(words["erase"], post={"action": "erase"}, icon="trash", danger=True)
 
 
+def _ticket_lines(rows: Iterable[TicketRow]) -> list[TicketLine]:
+    """Collect the rows of each group in one line. Add-ons and members must follow their ticket."""
+    lines = dict[int, TicketLine]()
+    addon_lists = dict[int, list[TicketRow]]()
+    for row in rows:
+        ticket = row.seat
+        if ticket.addon_to:
+            addon_lists[ticket.addon_to].append(row)
+        elif ticket.part_of and (group := lines.get(ticket.part_of)):
+            group.members.append(row)
+            addon_lists[ticket.number] = group.members
+        else:
+            lines[ticket.number] = TicketLine(row)
+            addon_lists[ticket.number] = lines[ticket.number].extras
+    return list(lines.values())
+
+
 def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: QuestionAnswerPairs) -> TicketRow:
     words = visitor.text["person"]
     badge = None
@@ -154,7 +196,10 @@ def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: QuestionAn
         badge = Badge(f"{words['checked_in']} {at}", "good")
     may_change = visitor.api.may(Scope.WRITE) and order.can_change and ticket.status != "cancelled"
     menu = list(_ticket_menu(visitor, order, ticket)) if may_change else []
-    return TicketRow(ticket, order.title_of(ticket), badge, answers, menu)
+    title = order.title_of(ticket)
+    if ticket.part_of and not ticket.spot:
+        title = visitor.text["applications"]["attendee"].format(number=ticket.number)
+    return TicketRow(ticket, title, badge, answers, menu)
 
 
 def _ticket_menu(visitor: Visitor, order: Order, ticket: SeatOut) -> Iterator[Action]:
@@ -186,6 +231,22 @@ def _ticket_menu(visitor: Visitor, order: Order, ticket: SeatOut) -> Iterator[Ac
         )
 
 
+def _history_rows(
+    visitor: Visitor, order: Order, invoices: InvoiceList, history: History
+) -> Iterator[HistoryRow]:
+    """Yield a row for each entry, but one for all check-ins by the same person in the same minute."""
+
+    def occasion(entry: HistoryEntry) -> tuple[str, str | None, float]:
+        return entry.kind, entry.name, datetime.fromisoformat(entry.time).timestamp() // 60
+
+    for (kind, _, _), entries in groupby(history.items, occasion):
+        rows = [_history_row(visitor, order, invoices, entry) for entry in entries]
+        if kind == FactKind.SEAT_CHECKED_IN and len(rows) > 1:
+            yield replace(rows[0], text=f"{len(rows)} × {rows[0].text}")
+        else:
+            yield from rows
+
+
 def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: HistoryEntry) -> HistoryRow:
     text = visitor.text
     words = visitor.text["person"]
@@ -201,8 +262,9 @@ def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: H
             remark=state,
         )
     parts = [_describe_entry(visitor, invoices, entry)]
-    if entry.category:
-        parts.append(order.titles.get(entry.category, entry.category))
+    is_addon = any(ticket.addon_to for ticket in order.registration.seats if ticket.number == entry.seat)
+    if title := order.join_titles(None if entry.slot and is_addon else entry.category, entry.slot):
+        parts.append(title)
     if entry.iban:
         parts.append(f"{entry.iban} ({words['paid_from'].format(accounts=', '.join(entry.paid_from or ()))})")
     if entry.amount_minor and entry.currency:
