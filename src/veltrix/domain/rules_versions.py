@@ -185,6 +185,7 @@ class Fix(Enum):
     POSTPONEMENT = 14, "postponing without a date, and moving an unattended event for 90 days"
     INVOICES_NAME_SLOTS = 14, "invoices that name each workshop and its day"
     UNIFORM_RETURNS = 14, "refunds that leave used group tickets and donations alone"
+    SLOTS_OF_REFUNDED_DAYS = 14, "refunds of the remaining days that include their time slots"
     REFUNDS_STAY_LAPSED = 14, "lapsed refunds that stay lapsed when an event moves"
     MESSAGES_FOLLOW_EVENT = 14, "scheduled messages that move with their event"
     OCCURRENCE_SPANS_SLOTS = 14, "dates of a series that start with their first slot"

@@ -64,6 +64,11 @@ class PaymentTotals(msgspec.Struct):
         """What has been paid for tickets and not refunded, without fees and donations."""
         return self.paid_minor - self.fee_minor - self.donated_minor
 
+    @property
+    def ticket_refund_minor(self) -> int:
+        """What a cancellation of the event refunds if the donations are kept."""
+        return max(0, self.returnable_minor - self.donated_minor - self.undecided_minor)
+
 
 class HourTotal(msgspec.Struct):
     """Registrations that arrived within the hour from `time`, and the tickets that they have now."""

@@ -82,6 +82,7 @@ class SeriesCancelledMail(DirectMail):
     title: str
     occurrences: Sequence[CancelledOccurrence]
     refunded: bool
+    keeps_donation: bool = False
 
     @property
     def url(self) -> str:
@@ -125,7 +126,11 @@ class SeriesUpdateMails:
                 for occurrence in occurrences
             )
             mail = SeriesCancelledMail(
-                language, title, [_format_cancelled(occurrence, fmt) for occurrence in occurrences], refunded
+                language,
+                title,
+                [_format_cancelled(occurrence, fmt) for occurrence in occurrences],
+                refunded,
+                keeps_donation=any(each.keeps_donation and not each.is_guest for each in occurrences),
             )
         else:
             changed = [_format_changed(occurrence, fmt) for occurrence in occurrences]

@@ -14,8 +14,10 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.commands.event_cache import EventCache
+from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id
+from veltrix.domain.rules_versions import Fix
 from veltrix.events.operations import EVENT_CHANGE_ERRORS
 from veltrix.formatting.formats import format_iso_local
 from veltrix.jobs.runner import JobRunner
@@ -61,7 +63,7 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     `reschedule` takes its place for a new time: each date then moves as with `rescheduleEvent`.
 
     `also` lists individually edited dates to include. `refund`: payments for cancelled dates are refunded
-    where possible.
+    where possible, including donations unless `keep_donations` is set.
 
     With `merge`, all individually edited dates are included, and keep only the values that were edited.
     """
@@ -74,6 +76,7 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     merge: bool = False
     full_refund: bool | msgspec.UnsetType = msgspec.UNSET
     reschedule: RescheduleBody | msgspec.UnsetType = msgspec.UNSET
+    keep_donations: bool = False
 
 
 _EVENT: Final = QueryParam(
@@ -95,7 +98,9 @@ class SeriesUpdateOperations:
         updates: SeriesUpdates,
         event_cache: EventCache,
         rescheduling: RescheduleOperations,
+        gateway: CommandGateway,
     ) -> None:
+        self._gateway = gateway
         self._event_cache = event_cache
         self._rescheduling = rescheduling
         self._clock = clock
@@ -202,6 +207,8 @@ class SeriesUpdateOperations:
         job_id = await self.updates.find_job_id(key.organizer, series_id, job_key)
         if body.reschedule and (body.patch is not None or body.what is not What.CHANGE):
             raise invalid_body(FieldFault("/reschedule", "only_reschedule"))
+        if body.keep_donations:
+            await self._gateway.require_rules(0, Fix.UNIFORM_RETURNS.since)
         if not job_id and (change := body.reschedule or body.patch) is not None:
             first_update = await self.updates.update_first(
                 key, series_id, body.event, change, idempotency_key, request.language
@@ -213,7 +220,7 @@ class SeriesUpdateOperations:
             body.what,
             body.also,
             job_key,
-            refund=body.refund,
+            refund=("tickets" if body.keep_donations else "everything") if body.refund else None,
             first=first_update,
             merge=body.merge,
             full_refund=body.full_refund is not False,

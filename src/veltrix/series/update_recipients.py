@@ -10,6 +10,7 @@ from veltrix.commands.buyers import find_buyer
 from veltrix.commands.calendar_sequence import calendar_entries, latest_sequence
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.money.orders import buyer_link
+from veltrix.domain.money.returns import donated_minor
 from veltrix.domain.notices import paying_previous_holders
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.encoding.encryption import Person, PersonalData
@@ -36,6 +37,8 @@ class AttendeeOccurrence(NamedTuple):
     """Whether the attendee's ticket is part of another person's registration."""
     refunds: bool = False
     """Whether the payment is being refunded."""
+    keeps_donation: bool = False
+    """Whether the refund leaves out a paid donation."""
     holds_pass: bool = False
     """Whether the attendee holds the multi-visit pass with which the ticket was booked."""
     transferred: bool = False
@@ -97,12 +100,14 @@ class UpdateRecipients:
                 ):
                     if only_link and not may_join(view.event, registration):
                         continue
+                    keeps_donation = bool(context.params.keep_donations and donated_minor(registration))
                     booked = AttendeeOccurrence(
                         view,
                         link="",
                         previous_start=old_starts[occurrence.event],
                         registration=registration,
-                        refunds=refunds,
+                        refunds=refunds and not (keeps_donation and registration.is_donation),
+                        keeps_donation=keeps_donation,
                         only_join_url_changed=only_link,
                     )
                     people = await self._holders(booked, decrypted, calendar_sequence)

@@ -68,6 +68,8 @@ class SeriesUpdateParams(msgspec.Struct, omit_defaults=True):
     """Replaces `occurrences` in a merged update. A process of 1.0.0 would overwrite the edited ones."""
     overwritten: list[str] = []
     """The events whose own edits give way to the update."""
+    keep_donations: bool | UnsetType = UNSET
+    """Whether `refund` applies only to tickets."""
     rescheduling: RescheduleBody | None = None
     """The source event's request, if the occurrences are rescheduled instead of patched."""
 

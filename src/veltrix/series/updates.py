@@ -16,7 +16,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 from msgspec import UNSET
@@ -242,7 +242,7 @@ class SeriesUpdates:
         included_events: Sequence[str],
         dedup_key: str,
         *,
-        refund: bool,
+        refund: Literal["tickets", "everything"] | None,
         first: FirstOccurrenceUpdate | None = None,
         merge: bool = False,
         full_refund: bool = True,
@@ -259,8 +259,9 @@ class SeriesUpdates:
             raise invalid_body(FieldFault("/event", "like_others"))
         inclusion = Inclusion(also=list(included_events), merge=merge)
         params = SeriesUpdateParams(
-            series=series_id, event=event, what=action, fields=list(old_values), occurrences=[], refund=refund
+            series_id, event, action, fields=list(old_values), occurrences=[], refund=bool(refund)
         )
+        params.keep_donations = refund == "tickets" or UNSET
         params.full_refund = full_refund and (first is None or first.offers_full_refund)
         params.occurrences = _select(action, affected, inclusion)
         params.merged_occurrences = [item.occurrence.number for item in affected if merge]
@@ -546,6 +547,8 @@ class SeriesUpdates:
             )
         if refunds:
             body = {"action": "return_money", "at_once": True}
+            if context.params.keep_donations:
+                body |= {"action": "return_part", "percent": 100}
             await self._requests.send(
                 context, "POST", f"{path}/actions", body, item_key=f"refund-{occurrence.number}"
             )
@@ -556,7 +559,8 @@ class SeriesUpdates:
         async for page in registration_pages(self._queries, Filter(event, ACTIVE)):
             await context.throttle()
             for registration in page:
-                await self._refund_mails.suppress_refund_mail(context.organizer, registration)
+                if not (context.params.keep_donations and registration.is_donation):
+                    await self._refund_mails.suppress_refund_mail(context.organizer, registration)
 
 
 def _source_of(series: Series, event: str) -> Occurrence:

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import running_console, submit_without_confirming
+from tests.support.console.browsing import mails, running_console, submit_without_confirming
 from tests.support.console.money import figures
 from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.rescheduling import (
@@ -17,7 +17,10 @@ from tests.support.rescheduling import (
     open_event_client,
     settle,
 )
+from tests.support.series.passes import post_as_holder
+from tests.support.series.series import create_weekly_series
 from tests.support.site.ticket_form import words
+from tests.support.slots import DAY_TICKETS, programme_item
 
 GALA = PRICED_EVENT | {
     "categories": [
@@ -29,7 +32,13 @@ GALA = PRICED_EVENT | {
     "refund_steps": [{"hours": 168, "percent": 100}, {"hours": 0, "percent": 50}],
 }
 TICKET, GIFT = {"category": "std"}, {"category": "gift"}
+LUNCH, DINNER = programme_item("lunch", "19:00", "meal"), programme_item("dinner", "20:00", "meal")
+COURSE = GALA | {name: DAY_TICKETS[name] for name in ("starts_at", "ends_at", "days")}
 NEW_TIME = {"starts_at": "2031-12-06T19:00", "full_refund": False}
+
+
+def ticket_with(*slots):
+    return TICKET | {"timed_addons": [{"category": "meal", "slot": slot} for slot in slots]}
 
 
 async def act(event, order, action, **body):
@@ -218,3 +227,89 @@ async def test_previous_holder_awaits_no_decision_about_a_donation():
         assert "yet to decide" in (await harness.platform.public.get(path)).text
         await act(event, order, "money-returns", unused=True)
         assert "yet to decide" not in (await harness.platform.public.get(path)).text
+
+
+@pytest.mark.parametrize(
+    ("rules", "slot", "is_used"),
+    [(14, "lunch/1", True), (14, "lunch/2", False), (14, "dinner/1", False), (13, "lunch/1", False)],
+)
+async def test_a_slot_that_was_scanned_early_is_neither_swapped_nor_refunded(rules, slot, is_used):
+    async with running_console(rules_version=rules) as (platform, _, _sign_in):
+        event = await open_event_client(platform, GALA, programme=[LUNCH, DINNER])
+        order = await buy(event, ticket_with("lunch/2", "lunch/1", "dinner/1"))
+        assert (await event.scan(order, list="lunch")).is_success
+        number = next(item["number"] for item in order["seats"] if item.get("slot") == slot)
+        swap = await post_as_holder(
+            platform, order["link"], "move", seat=number, category="meal", slot="dinner/3"
+        )
+        assert swap.status_code == (409 if is_used else 200), swap.text
+        assert (await event.cancel_as_attendee(order, seat=number)).is_success
+        assert await owed_minor(event, order) == (0 if is_used else 1500)
+
+
+async def test_a_donation_is_offered_no_slot():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA, programme=[LUNCH])
+        order = await buy(event, TICKET, GIFT)
+        assert words((await platform.public.get(f"/r/{order['link']}")).text).count("Add a time slot") == 1
+
+
+@pytest.mark.parametrize(("choice", "refund_minor"), [("remaining", 3500), ("tickets", 7000), ("1", 9500)])
+async def test_cancelling_a_course_midway_refunds_later_slots_and_asks_about_donations(choice, refund_minor):
+    async with running_console() as (platform, _, sign_in):
+        event = await open_event_client(platform, COURSE, programme=[LUNCH | {"day": 1}, DINNER | {"day": 2}])
+        order = await buy(event, ticket_with("lunch/1", "dinner/1"), GIFT)
+        await move_clock_to_utc("2031-04-05T05:00")
+        owner = await sign_in()
+        text = await submit_without_confirming(owner, event.console, action="cancel")
+        assert "remaining days: €35" in text and "keep the donations: €70" in text
+        assert "including €25 of donations: €95" in text
+        await owner.send({"action": "cancel", "return_money": choice, "from_day": "day-2"})
+        assert await owed_minor(event, order) == refund_minor
+        assert "all days and the donations" in await owner.open(f"{event.console}/actions")
+
+
+@pytest.mark.parametrize(("choice", "refund_minor"), [("tickets", 4000), ("1", 6500), ("", 0)])
+async def test_cancelling_a_series_asks_whether_donations_are_refunded(choice, refund_minor):
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await open_event_client(platform, GALA), await sign_in()
+        series = await create_weekly_series(platform, event=event.id, rule="FREQ=WEEKLY;COUNT=2")
+        order = await buy(event, TICKET, GIFT)
+        await buy(event, GIFT, name="Bob")
+        await settle()
+        text = await owner.open(f"/console/series/{series}/later?what=cancel&event={event.id}")
+        assert 'value="tickets" checked' in text and "keep the donations: €40" in text
+        assert "including €50 of donations: €90" in text
+        await owner.send({"refund": choice})
+        assert await owed_minor(event, order) == refund_minor
+        sent = {to: " ".join(mail.get_body(("plain",)).get_content().split()) for to, mail in mails(platform)}
+        assert ("Donations are not refunded" in sent["ada@example.org"]) == (choice == "tickets")
+        assert ("will be refunded" in sent["bob@example.org"]) == (choice == "1")
+        await platform.public.post(f"/r/{order['link']}/money-back", data={"key": new_idempotency_key()})
+        assert await owed_minor(event, order) == (refund_minor or 4000)
+
+
+async def test_donations_of_a_series_cannot_be_kept_under_earlier_rules():
+    async with running_console(rules_version=13) as (platform, _, _sign_in):
+        event = await open_event_client(platform, GALA)
+        series = await create_weekly_series(platform, event=event.id, rule="FREQ=WEEKLY;COUNT=2")
+        body = {"event": event.id, "what": "cancel", "refund": True, "keep_donations": True}
+        response = await platform.organizer.post(f"/v1/series/{series}/changes", json=body)
+        assert response.json()["type"].endswith("upgrade_in_progress")
+
+
+@pytest.mark.parametrize(("revalidates", "news"), [(True, "valid for the new time"), (False, "stay used")])
+async def test_a_custom_text_does_not_hide_what_becomes_of_a_used_ticket(revalidates, news):
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        template = {"subject": "News", "text": "We have moved. {{ link }}"}
+        (
+            await harness.platform.organizer.put("/v1/templates/event_changed/en", json=template)
+        ).raise_for_status()
+        await event.scan(await event.buy("Ada"))
+        await event.buy("Bob")
+        sent = await mails_after(
+            harness, event.call("POST", "/reschedule", **NEW_TIME, revalidate_tickets=revalidates)
+        )
+        assert news in sent["ada"]
+        assert ("We have moved" in sent["bob"]) != revalidates

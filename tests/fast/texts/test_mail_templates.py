@@ -229,6 +229,7 @@ DIRECT_MAIL_EXAMPLES = [
         for how in ("", "failed", "otherwise")
     ),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED], refunded=True),
+    update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED], refunded=True, keeps_donation=True),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED], refunded=False),
     update_mails.SeriesCancelledMail(
         "en", TITLE, [CANCELLED._replace(booked_with_pass=False)], refunded=False

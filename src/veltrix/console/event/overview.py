@@ -292,17 +292,15 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
         for minor in (payment_totals.returnable_minor - unsent.unsent_minor, unsent.unsent_minor)
     )
     payers, choice = payment_totals.payers - unsent.registrations, "return_money"
-    options = [] if impact.from_day else await _refund_options(visitor, event, impact, payment_totals, money)
-    if options:
-        if not _is_full_refund_promised(event, now_ms):
-            options.append(("", words["return_later"]))
-    elif _is_full_refund_promised(event, now_ms):
-        fields, choice = fields | {"return_money": "1"}, "return_promised"  # the organizer has no choice
+    options = await _refund_options(visitor, event, impact, payment_totals, money)
+    if _is_full_refund_promised(event, now_ms):
+        if not options:
+            fields, choice = fields | {"return_money": "1"}, "return_promised"  # the organizer has no choice
     elif impact.from_day and await visitor.console.has_rules(event.id, Fix.EXACT_PARTIAL_REFUND.since):
         amount = visitor.fmt.money(impact.refund_minor, payment_totals.currency)
         options = [
             ("remaining", words["return_remaining"].format(money=amount, who=impact.refunded_registrations)),
-            ("1", words["return_all_days"].format(money=money, who=payers)),
+            *(options or [("1", words["return_all_days"].format(money=money, who=payers))]),
             ("", words["return_later"]),
         ]
         if unsent.unsent_minor:
@@ -312,6 +310,8 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
         return ask_confirmation(
             visitor, event, fields, question, people, choice=choice, note=note, options=options
         )
+    elif options:
+        options.append(("", words["return_later"]))
     if _is_occurrence(event) and not (impact.used_tickets or _is_full_refund_promised(event, now_ms)):
         note = f"{words['date_choice']} {note}".strip()
     if unsent.unsent_minor:
@@ -327,12 +327,15 @@ async def _refund_options(
     """Return the refunds to choose from, smallest first, if there are used tickets or donations."""
     words = visitor.text["questions"]["choices"]
     options = []
-    if impact.used_tickets and await visitor.console.has_rules(event.id, Fix.RESCHEDULING.since):
+    if (
+        impact.used_tickets
+        and not impact.from_day
+        and await visitor.console.has_rules(event.id, Fix.RESCHEDULING.since)
+    ):
         unused = visitor.fmt.money(impact.unused_refund_minor, totals.currency)
         options.append(("unused", words["return_unused"].format(money=unused)))
     if totals.donated_minor and await visitor.console.has_rules(event.id, Fix.UNIFORM_RETURNS.since):
-        tickets_minor = max(0, totals.returnable_minor - totals.donated_minor - totals.undecided_minor)
-        tickets = visitor.fmt.money(tickets_minor, totals.currency)
+        tickets = visitor.fmt.money(totals.ticket_refund_minor, totals.currency)
         donations = visitor.fmt.money(totals.donated_minor, totals.currency)
         options.append(("tickets", words["return_tickets"].format(money=tickets)))
         options.append(("1", words["return_donations_too"].format(money=full_refund, amount=donations)))

@@ -8,7 +8,7 @@ affected occurrences, which the API calls `dates`. Occurrences that were edited 
 from __future__ import annotations
 
 from collections import Counter
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -22,6 +22,7 @@ from veltrix.console.common.pages import (
     on_problem,
 )
 from veltrix.console.setup.occurrence_diff import diff_with_later_occurrences
+from veltrix.domain.rules_versions import Fix
 from veltrix.payments.online.operations import UnsentRefunds
 from veltrix.ports.access import Scope
 from veltrix.registrations.summaries import EventSummary
@@ -33,6 +34,13 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _INCLUDE_PREFIX: Final = "also."
+
+
+class _RefundTotals(NamedTuple):
+    refund: str
+    unsent: str
+    tickets: str
+    donations: str
 
 
 class LaterDatePages:
@@ -63,9 +71,7 @@ class LaterDatePages:
         event = await api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
         preview = await api.read(LaterDates, f"{series.api_path}/changes", event=event.id, what=action)
         paid = is_paid(event)
-        refund, unsent = (
-            await _refund_totals(visitor, preview.dates) if action == "cancel" and paid else ("", "")
-        )
+        totals = await _refund_totals(visitor, preview.dates if action == "cancel" and paid else [])
         return visitor.page(
             "later_dates.html",
             problem,
@@ -79,8 +85,8 @@ class LaterDatePages:
             ),
             booked=sum(date.taken + date.waiting for date in (*preview.dates, *preview.by_hand)),
             paid=paid,
-            refund=refund,
-            unsent=unsent,
+            totals=totals,
+            may_keep_donations=await visitor.console.has_rules(event.id, Fix.UNIFORM_RETURNS.since),
             # The unused visits on the series' multi-visit passes ("cards").
             visits_left=action == "cancel" and (await api.read(CardSaleOut, f"{series.api_path}/cards")).left,
         )
@@ -99,6 +105,7 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpRes
         "what": _requested_action(fields),
         "also": included_dates,
         "refund": refund,
+        "keep_donations": fields.get("refund") == "tickets",
         "full_refund": bool(fields.get("full_refund", True)),
         "merge": _requested_action(fields) == "change",
     }
@@ -106,23 +113,26 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpRes
     return visitor.redirect(f"/console/series/{series}", f"later_{body['what']}")
 
 
-async def _refund_totals(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, str]:
+async def _refund_totals(visitor: Visitor, dates: list[SeriesDateOut]) -> _RefundTotals:
     """Return the formatted sums that cancelling these occurrences would and would not refund.
 
     Money is not refunded if it was charged back, or if its refund has failed before.
     """
-    refunds, unsent = Counter[str](), Counter[str]()
+    refunds, unsent, tickets, donations = (Counter[str]() for _ in _RefundTotals._fields)
     for path in (f"/v1/events/{date.event}" for date in dates if date.event):
         summary = await visitor.api.read(EventSummary, f"{path}/summary")
         if (sums := summary.payments) and sums.payers:
             unsent_minor = (await visitor.api.read(UnsentRefunds, f"{path}/unsent-refunds")).unsent_minor
             refunds[sums.currency] += sums.returnable_minor - unsent_minor
             unsent[sums.currency] += unsent_minor
+            tickets[sums.currency] += max(0, sums.ticket_refund_minor - unsent_minor)
+            donations[sums.currency] += sums.donated_minor
 
     def format_sums(sums: Counter[str]) -> str:
         return " + ".join(visitor.fmt.money(minor, currency) for currency, minor in sums.items() if minor > 0)
 
-    return format_sums(refunds), format_sums(unsent)
+    ticket_sums = " + ".join(visitor.fmt.money(minor, currency) for currency, minor in tickets.items())
+    return _RefundTotals(format_sums(refunds), format_sums(unsent), ticket_sums, format_sums(donations))
 
 
 def _requested_action(fields: Fields) -> str:

@@ -42,7 +42,13 @@ from veltrix.domain.money.returns import (
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import tickets_on_refunded_days
-from veltrix.domain.slots.schedule import closed_slots, stranded_tickets, tickets_in_slots
+from veltrix.domain.slots.schedule import (
+    closed_slots,
+    is_attended,
+    slot_entry,
+    stranded_tickets,
+    tickets_in_slots,
+)
 
 
 def apply_return(event: Event, before: Registration, after: Registration, verdict: ReturnVerdict) -> set[int]:
@@ -236,11 +242,11 @@ def refund_part(after: Registration, percent: int, spared: Set[int]) -> None:
     after.account = books.account()
 
 
-def refund_days_from(event: Event, after: Registration, key: str, spared: Set[int]) -> None:
+def refund_days_from(event: Event, after: Registration, key: str, spared: Set[int], rules: int) -> None:
     """Refund a cancelled event from the day `key` on, or more if the refund terms promise more.
 
     The price of the earlier days is retained. An add-on counts as unused only if its ticket covered no
-    earlier day.
+    earlier day, or if its time slot is on a refunded day.
     """
     spec = event.spec
     fees = dict[int, int]()
@@ -251,12 +257,20 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
         for ticket in after.tickets()
         if any(day not in refunded_days for day in bought_days(spec, after, ticket))
     }
+    refunded_keys = {day.key for day in refunded_days if rules >= Fix.SLOTS_OF_REFUNDED_DAYS.since}
+    missed_addons = {
+        item.number
+        for item in after.seats
+        if item.addon and (entry := slot_entry(spec, item)) and entry.day in refunded_keys
+        if not is_attended(spec, after, item)
+    }
     percent = cancellation_refund_percent(spec, after, event.changed_ms) or 0
     for ticket in after.seats:
         if ticket.price_minor and is_charged(after, ticket) and ticket.number not in spared:
             is_used = (
                 is_confirmed_ticket(after, ticket)
                 and (ticket.addon.ticket if ticket.addon else ticket.number) in used_numbers
+                and ticket.number not in missed_addons
             )
             used_minor = (
                 ticket.price_minor

@@ -20,7 +20,7 @@ from veltrix.domain.money.refunds import cancellation_refund_percent, has_full_r
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Fix
-from veltrix.domain.slots.schedule import has_begun_slot
+from veltrix.domain.slots.schedule import has_begun_slot, is_attended
 
 
 class ReturnedBy(Enum):
@@ -83,7 +83,7 @@ def judge_return(
             percent = None
         elif by is not ReturnedBy.BOX_OFFICE and items and order.status is RegistrationStatus.CONFIRMED:
             refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
-    unpromised = _unpromised(order, ticket, by, rules) & {item.number for item in items}
+    unpromised = _unpromised(spec, order, ticket, by, rules) & {item.number for item in items}
     return ReturnVerdict(by, items, percent, unpromised, refusal)
 
 
@@ -103,16 +103,18 @@ def _refusal(
     return None
 
 
-def _unpromised(order: Registration, ticket: Ticket | None, by: ReturnedBy, rules: int) -> set[int]:
+def _unpromised(
+    spec: EventSpec, order: Registration, ticket: Ticket | None, by: ReturnedBy, rules: int
+) -> set[int]:
     if by is ReturnedBy.ORGANIZER:
         # An unpaid donation simply ends, so that a late payment for it is refunded like that for a ticket.
         return used_items(order, rules) | {
             part.seat for part in donated_funds(order, rules) if ticket is None
         }
-    # An add-on with a time slot can be returned until the slot begins, also by a guest who is inside.
+    # A guest who is inside can still return an add-on whose time slot has not been checked in.
     if (
         ticket
-        and not ticket.slot
+        and (not ticket.slot or is_attended(spec, order, ticket))
         and is_confirmed_ticket(order, ticket)
         and rules >= Fix.UNIFORM_RETURNS.since
     ):

@@ -59,6 +59,7 @@ from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules.slots.choosing import chosen_slot
 from veltrix.domain.rules.transfers import with_new_code
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.slots.schedule import is_attended
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.waitlist_promotion import can_extend, hold_s, seated_addon
 
@@ -135,7 +136,8 @@ def _move_ticket(
     item = active_ticket(registration, number)
     if item is None:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
-    if context.by_registrant and item.checked_in_ms is not None:
+    is_used_slot = context.has(Fix.UNIFORM_RETURNS) and is_attended(context.event.spec, registration, item)
+    if context.by_registrant and (item.checked_in_ms is not None or is_used_slot):
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
     admission_ticket = item if item.addon is UNSET else active_ticket(registration, item.addon.ticket)
     assert admission_ticket is not None, "add-ons are cancelled with their ticket"

@@ -126,7 +126,7 @@ def apply_decision(event: Event, after: Registration, decision: ReturnMoney, rul
     if decision.elsewhere:
         mark_refunded_elsewhere(event, after)
     elif decision.from_day:
-        refund_days_from(event, after, decision.from_day, donations)
+        refund_days_from(event, after, decision.from_day, donations, rules)
     elif decision.unused:
         refund_unused(after, donations)
     elif decision.keep:

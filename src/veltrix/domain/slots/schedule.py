@@ -143,6 +143,17 @@ def allowed_check_ins(
     return None if is_other_day else check_in_list.times
 
 
+def is_attended(spec: EventSpec, registration: Registration, item: Ticket) -> bool:
+    """Whether an add-on's slot was checked in. Scans on a row's list use up its booked slots in order."""
+    if not (item.addon and (slot := find_slot(spec, item.slot))):
+        return False
+    ticket = next(ticket for ticket in registration.seats if ticket.number == item.addon.ticket)
+    scans = sum(visits.times for visits in ticket.visits or () if visits.list_key == slot.row.key)
+    entries = ticket_schedule(spec, registration, ticket) if scans else []
+    booked = [entry.seat.number for entry in entries if entry.slot and entry.slot.row.key == slot.row.key]
+    return item.number in booked[:scans]
+
+
 def ticket_type_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Day] | None:
     """Return the days, including cancelled days, on which the ticket type or any of its add-ons is valid.
 

@@ -200,7 +200,7 @@ class Renderer:
 
     def _custom_text(self, notice: Notice, variant: Variant, locale: str, event: Event) -> CustomText | None:
         """The organizer's text for this mail, if there is one. Raises `UnrenderableMail`."""
-        if variant.provisional or variant.suspicious:
+        if variant.provisional or variant.suspicious or variant.used_tickets:
             return None  # a custom text would not explain this case
         if variant.status is RegistrationStatus.ENTERED and not variant.kind.spec.for_entrants:
             return None

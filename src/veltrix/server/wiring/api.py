@@ -182,6 +182,7 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
             series.updates,
             base.event_cache,
             features.rescheduling,
+            base.submitter.gateway,
         ),
         RebookingOperations(base.links, series.rebooking),
         features.bookings.operations,

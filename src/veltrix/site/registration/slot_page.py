@@ -24,7 +24,13 @@ from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.lookup import active_addons, active_ticket
-from veltrix.domain.slots.schedule import addons_without_slot, closed_slots, has_begun_slot, overlapping_slots
+from veltrix.domain.slots.schedule import (
+    addons_without_slot,
+    closed_slots,
+    has_begun_slot,
+    is_attended,
+    overlapping_slots,
+)
 from veltrix.domain.slots.timetable import clashing_slot, exclusive_slot_keys, find_slot, item_slots
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
@@ -94,9 +100,8 @@ def order_schedule(
 
     def line(item: Ticket, state: str = "") -> ScheduleLine:
         slot = find_slot(spec, item.slot)
-        is_changeable = (
-            may_change and item.checked_in_ms is None and not has_begun_slot(spec, [item], fmt.now_ms)
-        )
+        is_used = item.checked_in_ms is not None or is_attended(spec, order, item)
+        is_changeable = may_change and not is_used and not has_begun_slot(spec, [item], fmt.now_ms)
         # An inactive add-on cannot be changed, so its dialog adds a new slot to its ticket.
         dialog = f"add={item.addon.ticket}" if item.addon and not item.active else f"seat={item.number}"
         title = slot.title.best(fmt.language) if slot else ticket_kind_label(spec, item.kind, fmt)
@@ -105,7 +110,7 @@ def order_schedule(
             state = state or text["slots"]["overlaps"].format(other=overlaps[0].title.best(fmt.language))
         return ScheduleLine(title, " · ".join(filter(None, details)), state, dialog if is_changeable else "")
 
-    tickets = [ticket for ticket in view.seats if ticket.active]
+    tickets = [ticket for ticket in view.seats if ticket.active and not ticket.is_donation]
     addons_in_full_slots = addons_without_slot(order)
     cancelled_slots = closed_slots(spec, order)
     # The entry times come first, without a name. In reverse order, the first ticket of each time is kept.

@@ -19,7 +19,7 @@ from veltrix.commands.mail_limit import Allowance, MailLimit
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.domain.passes import (
@@ -226,7 +226,7 @@ class PassSections:
             ],
             begins=fmt.day(begins_ms, zone) if begins_ms and remaining else "",
             withdraw=fmt.day(withdrawal_ends_ms(spec, visit_pass) - 1, zone)
-            if may_withdraw(spec, visit_pass, now_ms)
+            if _offers_withdrawal(event, visit_pass, now_ms)
             else "",
             paid=is_paid,
             ticket="" if type_name is None else type_name.best(language),
@@ -406,6 +406,13 @@ def _offered_occurrence(view: EventView, type_key: str, fmt: Formatter) -> Booka
     start = spec.starts_ms(), spec.time_zone
     when = fmt.day(*start, weekday=True) if type_key in spec.timed_ticket_types else fmt.when(*start)
     return BookableOccurrence(view.event.id, when, min(free_seats_for(view, type_key), places_left(view)))
+
+
+def _offers_withdrawal(event: Event, visit_pass: Registration, now_ms: int) -> bool:
+    """Whether to show the withdrawal button. The recipient of a present would only refund the giver."""
+    return may_withdraw(event.spec, visit_pass, now_ms) and not refunds_previous_holder(
+        event, if_withdrawn(event, visit_pass, now_ms, ())
+    )
 
 
 def _gift_ticket(spec: EventSpec, visit_pass: Registration) -> int | None:

@@ -17,8 +17,8 @@ from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.money.returns import donations_of_others, used_items
-from veltrix.domain.orders.registration import ACTIVE
+from veltrix.domain.money.returns import used_items
+from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import if_decided, statement_of
 from veltrix.jobs.system_commands import SystemCommands
@@ -154,7 +154,7 @@ class RebookingSections:
 
     async def claimable_refund_minor(self, access: RegistrationAccess) -> int:
         """The refund that can be claimed for a cancelled occurrence. Zero where the organizer decides: for
-        tickets that were used or already cancelled, and after a chargeback."""
+        donations, for tickets that were used or already cancelled, and after a chargeback."""
         registration = access.registration
         event = access.cached_event.event
         if access.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
@@ -165,8 +165,13 @@ class RebookingSections:
         if await self._refunds.chargebacks(access):
             return 0
         # Simulate the organizer's decision to refund, and return how much more would then be owed.
-        refunded = if_decided(event, registration, unused=bool(donations_of_others(registration)))
+        refunded = if_decided(event, registration, percent=_claimed_percent(registration))
         return statement_of(event, refunded).owed_minor - statement.owed_minor
+
+
+def _claimed_percent(registration: Registration) -> int:
+    """Return 100 to refund only the tickets, or 0 for the default refund, which would include donations."""
+    return 100 if registration.donations() else 0
 
 
 class RebookingPages:
@@ -195,8 +200,7 @@ class RebookingPages:
         registration = access.registration
         query = ""
         if await self._sections.claimable_refund_minor(access):
-            # A new holder claims only the tickets, not the donation of a previous one.
-            command = ReturnMoney(registration.id, unused=bool(donations_of_others(registration)) or UNSET)
+            command = ReturnMoney(registration.id, percent=_claimed_percent(registration) or UNSET)
             # The command's id derives from this name, so a double click submits the same command.
             request_name = f"{registration.id}/{registration.version}"
             if (

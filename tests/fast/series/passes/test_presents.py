@@ -89,3 +89,22 @@ async def test_mails_call_a_pass_with_one_visit_a_gift_voucher():
         mails = await mails_after(organizer, giving)
         assert "Your gift voucher now belongs" in mails["ada"]
         assert "has given you a gift voucher" in mails["bo"]
+
+
+async def test_the_recipient_is_not_offered_a_withdrawal_that_refunds_the_giver():
+    async with running_platform() as platform:
+        series, _ = await priced_series(platform)
+        sale = accepted(
+            await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER | {"visits": 1})
+        )
+        link = await buy_pass(platform, sale["event"])
+        page = (await platform.public.get(f"/r/{link}")).text
+        assert "/withdraw" in page
+        shared = await submit(
+            platform, f"/r/{link}/offer", seat=re.search(r'name="seat" value="(\d+)"', page)[1]
+        )
+        received = await submit(
+            platform, re.search(r"/o/[\w-]+", shared.text)[0], **order_body("Bo")["contact"]
+        )
+        page = (await platform.public.get(received.headers["location"])).text
+        assert "Your gift voucher" in page and "/withdraw" not in page
