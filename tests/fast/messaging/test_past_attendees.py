@@ -68,7 +68,8 @@ async def test_only_consenting_unregistered_people_get_the_message_until_they_un
         )
         assert stopped.status_code == 200
         again = await harness.create_message(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
-        assert (await harness.wait_until_ended(again["message"]["id"]))["deliveries"]["suppressed"] == 1
+        ended = await harness.wait_until_ended(again["message"]["id"])
+        assert (ended["message"]["people"], ended["deliveries"]["delivered"]) == (0, 0)
 
 
 async def test_only_other_events_with_a_consent_question_can_be_selected():

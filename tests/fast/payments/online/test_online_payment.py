@@ -396,9 +396,7 @@ async def test_page_of_a_registration_not_yet_in_the_ledger_reloads_automaticall
 
 
 async def test_bank_transfer_details_precede_the_online_alternative():
-    async with running_platform() as platform:
-        await platform.wait_for_rules_adoption()
-        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+    async with online_shop() as (platform, _, _):
         transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
         event = await platform.open_event(payment={"online": {}, "transfer": transfer})
         for method, offers_online in (("transfer", True), ("online", False)):

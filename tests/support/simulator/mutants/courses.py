@@ -77,8 +77,8 @@ MUTANTS = (
         "is also used by",
         Patch(
             _ADMISSION,
-            "elif is_invitation_used(context.event_state.code_uses, body.invitation.number):",
-            "elif False:",
+            "elif not only_donates(context, body) and is_invitation_used(",
+            "elif False and is_invitation_used(",
         ),
     ),
     _mutant(

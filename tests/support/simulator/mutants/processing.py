@@ -165,10 +165,10 @@ MUTANTS = (
         patches=(
             Patch(
                 _BATCH,
-                "            collect_needs(entry.decoded, needs)\n    first_event_id",
+                "            collect_needs(entry.decoded, needs)\n    first = ",
                 "            collect_needs(entry.decoded, needs)\n"
                 "    needs.commands.clear()\n"
-                "    first_event_id",
+                "    first = ",
             ),
         ),
         complaint="was decided at .* already|has a first decision already",

@@ -258,7 +258,7 @@ MUTANTS = (
         (
             Patch(_ADMISSION, "    if uses_left < max(1, len(locked_tickets)):\n", "    if uses_left < 0:\n"),
             Patch(
-                "veltrix.domain.rules.registering", "AppliedCode(code, uses_left)", "AppliedCode(code, None)"
+                "veltrix.domain.rules.registering", "AppliedCode(code, uses_left,", "AppliedCode(code, None,"
             ),
         ),
         features=("conference",),
