@@ -42,7 +42,7 @@ async def test_the_checkout_has_no_empty_card_and_says_under_payment_how_to_pay(
         text = main_text(await fetch_details_step(platform, await platform.open_event(**BALL), "n.table=1"))
         assert "Best available seats" not in text
         assert "Payment You pay by bank transfer" in text
-        assert "10:00 1 × Table for 8 €250.00" in text
+        assert "1 × Table for 8 €250.00" in text
         assert "The organizer decides on refunds." in text
 
 

@@ -156,6 +156,7 @@ async def test_incremental_totals_match_rebuilt_rows():
             "withdrawn_minor": 0,
             "payers": 2,
             "fee_minor": 0,
+            "donated_minor": 0,
         }
         assert sum(item["registrations"] for item in totals["hours"]) == 5
         assert await platform_row_differences(platform) == []

@@ -53,7 +53,7 @@ async def test_organizer_manages_an_event_from_first_draft_to_cancelled_ticket(
     """
     labels = {**texts(language, "console"), "kit": texts(language, "kit")}
     tabs = labels["tabs"]
-    ticket = labels["event_tickets"]["reduced"]
+    ticket = labels["event_tickets"]["regular"]
     async with served_console() as (_, _url, sign_in_link):
         await tab.emulate(width=width, dark=dark, language=language)
         await tab.open(sign_in_link)
