@@ -39,10 +39,12 @@ async def test_the_checkout_has_one_line_for_each_workshop_with_its_day_and_pric
 
 async def test_the_checkout_has_no_empty_card_and_says_under_payment_how_to_pay():
     async with running_platform() as platform:
-        text = main_text(await fetch_details_step(platform, await platform.open_event(**BALL), "n.table=1"))
+        page = await fetch_details_step(platform, await platform.open_event(**BALL), "n.table=1")
+        text = main_text(page)
         assert "Best available seats" not in text
         assert "Payment You pay by bank transfer" in text
         assert "1 × Table for 8 €250.00" in text
+        assert "10:00</p>" in page, "the date has a paragraph of its own"
         assert "The organizer decides on refunds." in text
 
 

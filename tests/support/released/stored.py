@@ -274,6 +274,13 @@ NEW_IN_TEMPLATES = ExpectedChange(
 CORRECTED = [
     NEW_IN_TEMPLATES,
     ExpectedChange(
+        "The report did not say which workshop or tour was sold.",
+        r"/v1/events/\w+/report-workbook",
+        r"Tickets\[\]\.Ticket 2",
+        "Tour",
+        "Tour (Tue 10\N{NO-BREAK SPACE}Jun, 11:00 to 12:30, Gate)",
+    ),
+    ExpectedChange(
         "A missing required file is a task.",
         "/v1/tasks",
         r"tasks\[\]",

@@ -166,9 +166,7 @@ MUTANTS = (
             Patch(
                 _BATCH,
                 "            collect_needs(entry.decoded, needs)\n    first = ",
-                "            collect_needs(entry.decoded, needs)\n"
-                "    needs.commands.clear()\n"
-                "    first = ",
+                "            collect_needs(entry.decoded, needs)\n    needs.commands.clear()\n    first = ",
             ),
         ),
         complaint="was decided at .* already|has a first decision already",
