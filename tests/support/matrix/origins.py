@@ -76,7 +76,9 @@ SAMPLES = FORM_SAMPLES | {
     "slots": {"programme": [programme_item("entry", "19:00", "std")]},
     "room": {
         "programme": [
-            programme_item("lab", "19:00", "std", offsets=[0, 45, 120], exclusive=True, min_people=2)
+            programme_item(
+                "lab", "19:00", "std", offsets=[0, 45, 120], exclusive=True, capacity=6, min_people=2
+            )
         ]
     },
     "seats": {"hall": "[main]\nA-C: 1-8"},

@@ -5,6 +5,7 @@ Empty the list after a release.
 
 from tests.support.released.stored import ExpectedChange
 
+_DESCRIPTION = r".*GET /openapi(-core)?\.json.*"
 INTENDED = [
     ExpectedChange(
         "Rules 14 decide unless the operator pins 13.", field=r".*\.rules_version", before=13, today=14
@@ -13,6 +14,18 @@ INTENDED = [
         "The description lists the refusal of a postponed event.",
         field=r".*\.responses\.409\.description",
         today=lambda text: "`event_postponed`" in text,
+    ),
+    *(
+        ExpectedChange(why, _DESCRIPTION, f".*{field}")
+        for why, field in (
+            ("Two filters accept more values.", r"parameters\[\]\.description (category|pending)"),
+            ("Two new tasks have filters.", r"enum\[\] pending (mixed_money|withheld_invoice)"),
+            ("The list of changes has notes.", r"/v1/changes\.get\.description"),
+            ("A discount has a fourth field.", r"Discount(In|Out)\.description"),
+            ("Slots can have pauses.", r"SlotRow(In|Out)\.(properties\.count\.)?description"),
+            ("A partial refund spares donations.", r"ReturnBody\.properties\.percent\.description"),
+            ("Responses have new fields.", r"(Event|Invoice)Out\.required\[\] (separate_invoices|valid)"),
+        )
     ),
 ]
 """The accepted differences.
