@@ -276,7 +276,7 @@ CORRECTED = [
     ExpectedChange(
         "The report did not say which workshop or tour was sold.",
         r"/v1/events/\w+/report-workbook",
-        r"Tickets\[\]\.Ticket 2",
+        r"Tickets\[\]\.Ticket",
         "Tour",
         "Tour (Tue 10\N{NO-BREAK SPACE}Jun, 11:00 to 12:30, Gate)",
     ),

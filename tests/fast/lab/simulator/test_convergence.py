@@ -19,7 +19,7 @@ NOW_MS = 1_000_000
     [("address", None, False), ("address", "accepted", True), ("import", None, True)],
 )
 async def test_only_the_job_of_an_unsubmitted_correction_is_not_awaited(kind, decision, is_due):
-    job = SimpleNamespace(kind=kind, order={"command": "cmd_1"})
+    job = SimpleNamespace(kind=kind, params={"command": "cmd_1"})
     shop = SimpleNamespace(_jobs=SimpleNamespace(due=AsyncMock(return_value=[SimpleNamespace(value=job)])))
     ledger = SimpleNamespace(decision=AsyncMock(return_value=decision))
     assert await Shop.has_due_jobs(shop, NOW_MS, ledger) is is_due

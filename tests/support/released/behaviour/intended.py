@@ -18,14 +18,24 @@ INTENDED = [
     *(
         ExpectedChange(why, _DESCRIPTION, f".*{field}")
         for why, field in (
-            ("Two filters accept more values.", r"parameters\[\]\.description (category|pending)"),
-            ("Two new tasks have filters.", r"enum\[\] pending (mixed_money|withheld_invoice)"),
             ("The list of changes has notes.", r"/v1/changes\.get\.description"),
             ("A discount has a fourth field.", r"Discount(In|Out)\.description"),
             ("Slots can have pauses.", r"SlotRow(In|Out)\.(properties\.count\.)?description"),
             ("A partial refund spares donations.", r"ReturnBody\.properties\.percent\.description"),
-            ("Responses have new fields.", r"(Event|Invoice)Out\.required\[\] (separate_invoices|valid)"),
         )
+    ),
+    ExpectedChange(
+        "Two filters accept more values.",
+        _DESCRIPTION,
+        r".*/registrations\.get\.parameters\[\]\.description",
+        today=lambda text: "comma-separated categories" in text or "`mixed_money`" in text,
+    ),
+    ExpectedChange(
+        "There are new filters, and new fields in responses.",
+        _DESCRIPTION,
+        r".*(schema\.enum|Out\.required)\[\]",
+        None,
+        lambda name: name in ("mixed_money", "withheld_invoice", "separate_invoices", "valid"),
     ),
 ]
 """The accepted differences.
