@@ -42,12 +42,16 @@ class CopyPages:
 
     @console_page("GET", "/events/{event}/copy", "newCopy", Scope.WRITE)
     async def form(self, visitor: Visitor) -> HttpResponse:
-        """Show the copy form with the event's dates, moved to a later year if the event is over."""
+        """Show the copy form with the event's dates, moved to a later year if the event is over.
+
+        The messages of a past event are not preselected, because their dates and links are likely outdated.
+        """
         event = await read_event(visitor)
-        times = _suggested_times(event, visitor.fmt.now_ms)
-        return await self._page(
-            visitor, event, times | {"title": event.title.values[event.title.default], "messages": "1"}
-        )
+        now_ms = visitor.fmt.now_ms
+        fields = _suggested_times(event, now_ms) | {"title": event.title.values[event.title.default]}
+        if now_ms < datetime.fromisoformat(event.end_time).timestamp() * 1000:
+            fields["messages"] = "1"
+        return await self._page(visitor, event, fields)
 
     @console_form("/events/{event}/copy", "copyEvent", Scope.WRITE)
     async def copy(self, visitor: Visitor, fields: Fields) -> HttpResponse:

@@ -1,6 +1,9 @@
 """Tests copying an event to a new date in the organizer console."""
 
+import re
+
 from tests.support.console.browsing import running_console
+from tests.support.registrations.retention import advance_past_event
 from veltrix.console.setup.copies import next_times
 
 MESSAGE_SCHEDULES = ({"when": "before_start", "hours": 24}, {"when": "at", "time": "2031-03-01T08:00:00Z"})
@@ -62,6 +65,24 @@ async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
             "2031-03-22T09:00:00.000Z",
             "2031-04-09T18:00:00.000Z",
         ]
+
+
+async def test_messages_of_a_past_event_are_copied_only_on_request():
+    """They would go out again with last year's dates, places and links."""
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event()
+        texts = {"en": {"subject": "Photos", "text": "The album of 2031 has the password sail."}}
+        message = {"texts": texts, "send": {"when": "after_end", "hours": 24}}
+        assert (await platform.organizer.post(f"/v1/events/{event}/messages", json=message)).is_success
+
+        async def is_preselected():
+            ada = await sign_in()
+            assert "Copy 1 scheduled message" in await ada.open(f"/console/events/{event}/copy")
+            return bool(re.search(r'name="messages"[^>]*checked', ada.page.text))
+
+        assert await is_preselected()
+        await advance_past_event(platform, days=1)
+        assert not await is_preselected()
 
 
 def test_copy_of_past_event_defaults_to_same_weekday_in_a_future_year():
