@@ -446,6 +446,7 @@ FORMER_HOLDERS_MAX: Final = 50  # transfers of one ticket with a price
 TRANSFERS_FOLLOWED_MAX: Final = 200  # registrations that are read for the page of a previous holder
 PAYMENT_QUESTIONS_PER_REGISTRATION_MAX: Final = 20
 PAYMENT_QUESTIONS_MAX: Final = 1_000
+REFERENCE_OUTDATED_DAYS: Final = 60  # until then, a transfer may be a duplicate or a returned refund
 DISMISSED_PAYMENT_DAYS: Final = 60  # covers the closing of a month
 PAYMENT_QUESTION_DAYS: Final = 400  # longer than a file of a whole year
 PASSED_ON_FOLLOWED: Final = 10  # successive transfers through which a payment follows its ticket

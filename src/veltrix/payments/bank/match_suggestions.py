@@ -36,6 +36,8 @@ class Debtor:
     registration: Registration
     due_minor: int
     name_keys: frozenset[str]
+    is_lapsed: bool
+    """Whether it is an expired reservation for a past event, which no payment can restore."""
 
 
 def split_amount(amount_minor: int, due: Iterable[tuple[str, int]]) -> tuple[Part, ...]:
@@ -91,6 +93,7 @@ class DebtorIndex:
             debtor for word in words for debtor in self._by_word.get(word, ()) if debtor.name_keys <= words
         ]
         if name_matches:
+            name_matches = [debtor for debtor in name_matches if not debtor.is_lapsed] or name_matches
             name_matches.sort(key=lambda debtor: debtor.registration.decided_ms)
             exact_matches = [debtor for debtor in name_matches if debtor.due_minor == amount_minor]
             return _suggestion(amount_minor, exact_matches or name_matches, "name")

@@ -17,11 +17,13 @@ from dataclasses import dataclass
 
 from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup, OrderOccurrences
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.events.event import EventStatus
+from veltrix.domain import limits
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.orders import only_payer
 from veltrix.domain.money.payment_reference import payers_by_number
-from veltrix.domain.orders.registration import Registration
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.statement import payable_minor, statement_of
+from veltrix.formatting.formats import local_day
 from veltrix.formatting.name_matching import phonetic_key
 from veltrix.payments.bank.booking_payments import (
     BookingTransferAllocator,
@@ -75,6 +77,18 @@ class ReferenceMatches:
     in_scope: dict[tuple[str, int], Match]
     out_of_scope: dict[tuple[str, int], str]
     """Only the event id, for registrations that the import does not cover or the caller may not access."""
+    last_days: dict[tuple[str, int], str]
+    """For registrations that owe nothing, the last day on which a transfer is still likely to be for them."""
+
+    def are_outdated(self, payment: StatementPayment) -> bool:
+        """Whether the payment's references lead only to orders that were settled long before it."""
+        last_days = [
+            self.last_days.get((event, number))
+            for event, numbers in payment.references.items()
+            for number in numbers
+            if (event, number) in self.in_scope or (event, number) in self.out_of_scope
+        ]
+        return bool(last_days) and all(day and day < payment.day for day in last_days)
 
 
 class PaymentMatcher:
@@ -100,13 +114,15 @@ class PaymentMatcher:
         for payment in payments:
             for event_id, numbers in payment.references.items():
                 references[event_id].update(numbers)
-        matches = ReferenceMatches({}, {})
+        matches = ReferenceMatches({}, {}, {})
         balances = dict[str, Balance]()
         for event_id, event_numbers in references.items():
             async for number, referenced, payer in self._find_by_reference(event_id, event_numbers):
                 current = (
                     await self._bookings.current_registration(scope.organizer, referenced.id) or referenced
                 )
+                if not payable_minor(current):
+                    matches.last_days[event_id, number] = await self._last_day(current)
                 if not scope.key.can_access_event(current.event) or not any(
                     map(scope.includes, (event_id, current.event))
                 ):
@@ -138,11 +154,11 @@ class PaymentMatcher:
             if not scope.event and (event.spec.payment is None or event.status is EventStatus.CANCELLED):
                 continue
             async for page in self._readable(event.id, pages[event.id]):
-                debtors[event.spec.price_currency] += await self._debtors_among(scope, page, skipped)
+                debtors[event.spec.price_currency] += await self._debtors_among(scope, event, page, skipped)
         return {currency: DebtorIndex(group) for currency, group in debtors.items()}
 
     async def _debtors_among(
-        self, scope: StatementScope, registrations: list[Registration], skipped: set[str]
+        self, scope: StatementScope, event: Event, registrations: list[Registration], skipped: set[str]
     ) -> list[Debtor]:
         """Return the debtors, and add their bookings to `skipped`, so that each booking is listed once."""
         debtors = list[Debtor]()
@@ -154,7 +170,11 @@ class PaymentMatcher:
             skipped.update(_ids_sharing_balance(booking, registration))
             if due_minor := sum(payable_amounts(booking, registration).values()):
                 name = "" if data.person is None else data.person.name
-                debtors.append(Debtor(registration, due_minor, frozenset(phonetic_key(name).split())))
+                name_keys = frozenset(phonetic_key(name).split())
+                is_lapsed = (
+                    registration.status is RegistrationStatus.EXPIRED and event.status is EventStatus.ENDED
+                )
+                debtors.append(Debtor(registration, due_minor, name_keys, is_lapsed))
         return debtors
 
     async def _find_by_reference(
@@ -181,6 +201,16 @@ class PaymentMatcher:
                 return
             yield page
             await asyncio.sleep(0)  # let other requests run during a long scan
+
+    async def _last_day(self, registration: Registration) -> str:
+        """Return the day after which the event and all the registration's payments and refunds are old."""
+        event = (await self._event_cache.find(registration.event)).event
+        statement = statement_of(event, registration)
+        times_ms = [event.spec.ends_ms()]
+        times_ms += [line.payment.at_ms for line in statement.payments]
+        times_ms += [refund.at_ms for refund in statement.refunds]
+        last_ms = max(times_ms) + limits.REFERENCE_OUTDATED_DAYS * limits.DAY_MS
+        return local_day(min(last_ms, limits.CLOCK_MAX_MS), event.spec.time_zone).isoformat()
 
     async def _balance(self, booking: OrderOccurrences, registration: Registration) -> Balance:
         transferred = await follow_transfers(self._queries, registration)

@@ -58,6 +58,13 @@ class Plan:
     question_event: str = ""
     """The id of the event under which the question is listed."""
 
+    def ignore_references(self) -> None:
+        """Start again as for a payment without a reference."""
+        self.matches = []
+        self.other_event = ""
+        self.is_partial = False
+        self.action = Action.RECORD
+
     @property
     def distinct_matches(self) -> list[Match]:
         """The matches, keeping only the first for each balance.

@@ -90,6 +90,7 @@ class StatementPlanner:
             self._questions, self._refund_accounts, scope, questions, id_allocator, self._clock.now_ms()
         )
         plans = [_new_plan(payment, history.get(payment.key), matches) for payment in payments]
+        await self._ignore_reused_references(scope, plans, matches)
 
         async def check_earlier_imports(plan: Plan) -> None:
             """Change the action if an earlier import recorded the payment or created a question for it."""
@@ -116,6 +117,35 @@ class StatementPlanner:
         await _reserve_ids(plans, id_allocator, questions)
         return StatementPlan(plans, history, questions)
 
+    async def _ignore_reused_references(
+        self, scope: StatementScope, plans: Sequence[Plan], matches: ReferenceMatches
+    ) -> None:
+        """Ignore an outdated reference if the payer owes money for a current event.
+
+        Returning buyers repeat last year's transfer in their online banking, including its reference.
+        """
+        outdated = [
+            plan
+            for plan in plans
+            if matches.are_outdated(plan.payment)
+            and not any(match.balance.due_minor for match in plan.matches)
+        ]
+        if not outdated:
+            return
+        debtors_by_currency = await self._unreferenced_debtors(scope, plans)
+        current_events = {event for event, terms in scope.events.items() if terms.is_current}
+        for plan in outdated:
+            suggestion = _suggest_debtors(plan.payment, debtors_by_currency)
+            if suggestion.matched_by == "name" and suggestion.event in current_events:
+                plan.ignore_references()
+
+    async def _unreferenced_debtors(
+        self, scope: StatementScope, plans: Sequence[Plan]
+    ) -> dict[str, DebtorIndex]:
+        balances = {match.balance for plan in plans for match in plan.matches}
+        referenced_ids = (registration for balance in balances for registration in balance.registrations)
+        return await self._matcher.debtors(scope, referenced_ids)
+
     async def _suggest(self, scope: StatementScope, plans: Sequence[Plan], questions: QuestionIndex) -> None:
         """Suggest registrations for each new question, and choose the event that lists it.
 
@@ -124,9 +154,7 @@ class StatementPlanner:
         review_plans = plans_with_action(Action.QUEUE_FOR_REVIEW, plans)
         debtors_by_currency = dict[str, DebtorIndex]()
         if any(not plan.matches for plan in review_plans):
-            balances = {match.balance for plan in plans for match in plan.matches}
-            referenced_ids = (registration for balance in balances for registration in balance.registrations)
-            debtors_by_currency = await self._matcher.debtors(scope, referenced_ids)
+            debtors_by_currency = await self._unreferenced_debtors(scope, plans)
         for plan in review_plans:
             payment = plan.payment
             plan.question_event = scope.fallback_event
@@ -139,8 +167,8 @@ class StatementPlanner:
                 plan.question_event = plan.refund.event
                 part = Part(plan.refund.registration, payment.amount_minor)
                 plan.suggestion = MatchSuggestion((part,), "reference", plan.question_event)
-            elif debtor_index := debtors_by_currency.get(payment.currency):
-                suggestion = debtor_index.suggest(payment.amount_minor, f"{payment.payer} {payment.text}")
+            else:
+                suggestion = _suggest_debtors(payment, debtors_by_currency)
                 if suggestion.parts and not questions.is_settled(plan.seen.questions, suggestion.event):
                     plan.suggestion, plan.question_event = suggestion, suggestion.event
 
@@ -284,6 +312,12 @@ def _review_reason(plan: Plan, scope: StatementScope, currencies: set[str]) -> R
         if 0 < missing_minor * 100 <= total_minor * (100 - limits.NEARLY_PAID_PERCENT)
         else None
     )
+
+
+def _suggest_debtors(payment: StatementPayment, by_currency: Mapping[str, DebtorIndex]) -> MatchSuggestion:
+    if payment.currency not in by_currency:
+        return MatchSuggestion()
+    return by_currency[payment.currency].suggest(payment.amount_minor, f"{payment.payer} {payment.text}")
 
 
 def _suggest_by_reference(plan: Plan) -> MatchSuggestion:
