@@ -62,7 +62,9 @@ async def test_copy_of_last_year_has_its_sale_slots_design_and_messages_ahead():
         await schedule_message(event, "Save the date", when="at", time="2031-01-10T08:00:00Z")
         await schedule_message(event, "Thanks", when="at", time="2031-10-05T08:00:00Z")
         await move_clock_to_utc("2032-03-01T09:00")
-        copy = await copy_of(await sign_in(), event, begins="2032-10-04T16:00", ends="2032-10-04T19:00")
+        copy = await copy_of(
+            await sign_in(), event, begins="2032-10-04T16:00", ends="2032-10-04T19:00", messages="1"
+        )
         body, slots = await copy.call("GET"), (await copy.call("GET", "/slots"))["items"]
         assert body["windows"][0]["opens_at"].startswith("2032-08-01T05:00")
         assert body["categories"][0]["closes_at"].startswith("2032-08-31T21:00")
