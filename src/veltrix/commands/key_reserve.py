@@ -59,7 +59,7 @@ class KeyReserve:
         except PortError as error:
             _log.warning("keys_not_released", keys=len(unused), error=str(error))
 
-    def take_now(self) -> tuple[str, bytes] | None:
+    def _take_now(self) -> tuple[str, bytes] | None:
         """Take an (id, key) pair, or return None if the reserve is empty."""
         if len(self._keys) <= self._low_watermark:
             self._refill()
@@ -67,14 +67,14 @@ class KeyReserve:
 
     async def take(self) -> tuple[str, bytes]:
         """Take an (id, key) pair, waiting up to 5 s for a refill. Raises `Problem` unavailable."""
+        if key := self._take_now():
+            return key
         with suppress(TimeoutError):
             async with asyncio.timeout(_WAIT_MAX_S):
-                while True:
-                    key = self.take_now()
-                    if key is not None:
-                        return key
+                while not (key := self._take_now()):
                     self._filled.clear()
                     await self._filled.wait()
+                return key
         raise Problem("unavailable").retry_after(1)
 
     def _refill(self) -> None:

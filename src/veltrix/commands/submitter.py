@@ -32,8 +32,10 @@ from veltrix.domain.commands import (
     Envelope,
 )
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.orders.registration import EncryptedPayload
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.admission import parse_mailbox_allowance
+from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.ports.system import Clock, Entropy
 from veltrix.schemas.registration_responses import Place, Undecided, decision_ref
 from veltrix.web.headers import REPLAYED, generate_key, is_strong_key, parse_prefer
@@ -99,7 +101,6 @@ class CommandSubmitter:
         self.reserve = reserve
         """Provides unused keys for encrypting personal data. `random_bytes` provides the nonces."""
         self.random_bytes = random_bytes
-        """Schedules a command's follow-up work, such as a refund, in advance, so that it survives a crash."""
         self.mail_limit = mail_limit
         """Limits the mails that visitors can trigger to one mailbox."""
         self.origins = origins
@@ -124,6 +125,14 @@ class CommandSubmitter:
         if not is_generated and not is_strong_key(key):
             raise Problem("weak_key")
         return RequestIdentity(route, link or PUBLIC_CREDENTIAL, key, is_generated, Actor.REGISTRANT)
+
+    async def encrypt(
+        self, person: Person, event: str, command_id: str, form_version: int
+    ) -> EncryptedPayload:
+        """Encrypt the personal data of a command under a new key."""
+        key_id, key = await self.reserve.take()
+        nonce = self.random_bytes.token(NONCE_BYTES)
+        return encrypt_person(person, key, nonce, event, command_id, key_id, form_version)
 
     def envelope(
         self,

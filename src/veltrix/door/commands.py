@@ -40,7 +40,7 @@ from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import statement_of
 from veltrix.door.sale_schemas import DoorSeatIn
-from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
+from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import cleaned_email
 from veltrix.formatting.formats import language_of
 from veltrix.schemas.registration_requests import email_spellings
@@ -141,12 +141,7 @@ class DoorCommands:
         person_hash = self.cached_event.hashes.person(
             email_spellings("/email", email)[0] if email else register_id
         )
-        # Encrypt the buyer's data under a fresh key from the pool of prepared keys, waiting if it is empty.
-        key_id, key = self.submitter.reserve.take_now() or await self.submitter.reserve.take()
-        nonce = self.submitter.random_bytes.token(NONCE_BYTES)
-        encrypted_person = encrypt_person(
-            person, key, nonce, event.id, register_id, key_id, spec.form.version
-        )
+        encrypted_person = await self.submitter.encrypt(person, event.id, register_id, spec.form.version)
         type_keys = tuple(ticket.category for ticket in tickets)
         order = Register(
             person_hash,

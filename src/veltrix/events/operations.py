@@ -247,7 +247,7 @@ class EventOperations:
         if earlier_decision is not None:
             return await self._submitter.decided_response(request, earlier_decision)
         # Take a fresh key from the pool of prepared keys. It becomes the key for the event's keyed hashes.
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        key_id, key = await self._submitter.reserve.take()
         spec, faults = parse_event_spec(body, KeyedHashes(key))
         faults += faults_in_body(check_spec(spec), body)
         faults = faults or check_plausible(spec, self._clock.now_ms())

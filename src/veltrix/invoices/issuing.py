@@ -237,7 +237,7 @@ class InvoiceService:
         registration = bill.registration
         prefix = await self.prefixes.for_new_invoice(event)
         # The invoice gets its own encryption key, from the reserve of keys created in advance.
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        key_id, key = await self._submitter.reserve.take()
         texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._choose_language(event, language)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
@@ -335,7 +335,7 @@ class InvoiceService:
             texts.places.append((ticket.attendee or body.contact).name.strip())
         prefix = await self.prefixes.for_new_invoice(event)
         # The invoice gets its own encryption key, from the reserve of keys created in advance.
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        key_id, key = await self._submitter.reserve.take()
         texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._choose_language(event, locale)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)

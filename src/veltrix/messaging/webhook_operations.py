@@ -138,7 +138,7 @@ class WebhookOperations:
     )
     async def list_endpoints(self, organizer: str) -> EndpointPage:
         endpoints = await self._notification_ports.notification_settings.endpoints(organizer)
-        return EndpointPage([await self._response(endpoint) for endpoint in endpoints])
+        return EndpointPage(await self._responses(endpoints))
 
     @Operation(
         "GET",
@@ -261,9 +261,14 @@ class WebhookOperations:
         return await self._service.find(request.organizer_key.organizer, request.params["endpoint"])
 
     async def _response(self, endpoint: Endpoint) -> EndpointOut:
-        (response,) = await self._service.responses([endpoint])
-        response.created_by = await self._creators.find(endpoint.organizer, endpoint.id)
+        (response,) = await self._responses([endpoint])
         return response
+
+    async def _responses(self, endpoints: list[Endpoint]) -> list[EndpointOut]:
+        responses = await self._service.responses(endpoints)
+        for endpoint, response in zip(endpoints, responses, strict=True):
+            response.created_by = await self._creators.find(endpoint.organizer, endpoint.id)
+        return responses
 
     async def _response_with_secret(self, created: EndpointWithSecret) -> JsonResponse[EndpointMade]:
         body = EndpointMade(await self._response(created.endpoint), created.secret)

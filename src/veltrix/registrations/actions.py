@@ -51,7 +51,7 @@ from veltrix.domain.orders.registration import ACTIVE, FormerHolder, Registratio
 from veltrix.domain.outcomes import ENTRY_REFUSALS, UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules.transfers import splits_off
 from veltrix.domain.rules_versions import Since
-from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
+from veltrix.encoding.encryption import Person
 from veltrix.encoding.requested_files import missing_answers
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.formatting.venues import join_url_for
@@ -446,17 +446,7 @@ class RegistrationOperations:
             move_answers_to_ticket(person, event.spec.form)
         command_id = self._submitter.command_id(request, access.cached_event)
         form_version = event.spec.form.version
-        # Take a new encryption key from the pool of pre-created keys.
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        encrypted_contact = encrypt_person(
-            person,
-            key,
-            self._submitter.random_bytes.token(NONCE_BYTES),
-            event.id,
-            command_id,
-            key_id,
-            form_version,
-        )
+        encrypted_contact = await self._submitter.encrypt(person, event.id, command_id, form_version)
         person_hash = access.cached_event.hashes.person(canonical_email(contact.email) or "")
         is_invoiced = await self._invoices.is_invoiced_elsewhere(registration)
         return Transfer(

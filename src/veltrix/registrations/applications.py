@@ -16,7 +16,6 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Approve, Decline
 from veltrix.domain.orders.registration import EncryptedPayload, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.encoding.encryption import NONCE_BYTES, encrypt_person
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.ports.vault import Vault
 from veltrix.registrations.access import RegistrationAccess
@@ -115,8 +114,5 @@ class ApplicationOperations:
         if person is None:
             return None
         person.decline_note = note
-        # Take a new encryption key from the pool of pre-created keys, waiting only if it is empty.
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
         command_id = self._submitter.command_id(identity, access.cached_event)
-        return encrypt_person(person, key, nonce, event_id, command_id, key_id, old_payload.form_version)
+        return await self._submitter.encrypt(person, event_id, command_id, old_payload.form_version)

@@ -30,8 +30,8 @@ from veltrix.domain.languages import tag_of
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
-from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, PersonalData, encrypt_person
 from veltrix.encoding.encryption import Answer as FormAnswer
+from veltrix.encoding.encryption import Attendee, Person, PersonalData
 from veltrix.encoding.requested_files import requested_files
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email, mailbox_of, same_email
 from veltrix.ports.access import ApiKey, Scope
@@ -360,13 +360,8 @@ class CorrectionOperations:
     async def _encrypt(
         self, person: Person, form_version: int, access: RegistrationAccess, request: RequestIdentity
     ) -> EncryptedPayload:
-        # Take a new encryption key from the pool of pre-created keys, waiting only if it is empty.
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
         command_id = self._submitter.command_id(request, access.cached_event)
-        return encrypt_person(
-            person, key, nonce, access.cached_event.event.id, command_id, key_id, form_version
-        )
+        return await self._submitter.encrypt(person, access.cached_event.event.id, command_id, form_version)
 
     async def _build_guest_command(
         self,

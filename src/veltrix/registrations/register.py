@@ -35,9 +35,7 @@ from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
 from veltrix.encoding.encryption import (
-    NONCE_BYTES,
     Person,
-    encrypt_person,
 )
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.formatting.sanitizing import is_clean_json
@@ -424,15 +422,14 @@ class RegisterHandler:
         if form.questions and form.file_keys:
             body = await self._files.attach(event, command_id, body)
         body = msgspec.structs.replace(body, seats=with_whole_groups(event.spec, body.seats))
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()  # a new key
         hashes = cached_event.hashes
-        person, nonce = person_of(body, locale), self._submitter.random_bytes.token(NONCE_BYTES)
+        person = person_of(body, locale)
         person.quiet, person.listed = quiet, listed
         record_permissions(person, form, form_version)
         guests = await self._split_off_guests(cached_event, body, person, email, command_id, form_version)
         register = Register(
             hashes.person(email or command_id),  # each guest without an address is a distinct person
-            encrypt_person(person, key, nonce, event.id, command_id, key_id, form_version),
+            await self._submitter.encrypt(person, event.id, command_id, form_version),
             tuple([ticket.category for ticket in body.seats]),
             form_version,
             None if code is None else resolve_code_name(cached_event, code),
@@ -536,10 +533,6 @@ class RegisterHandler:
             person.attendees[index] = None
             if person.seat_answers:
                 person.seat_answers[index] = None
-            key_id, key = (
-                self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-            )  # a new key
-            nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-            payload = encrypt_person(guest, key, nonce, event_id, command_id, key_id, form_version)
+            payload = await self._submitter.encrypt(guest, event_id, command_id, form_version)
             guests.append(Guest(cached_event.hashes.person(email), payload))
         return tuple(guests) if any(guests) else None

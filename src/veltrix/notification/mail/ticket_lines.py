@@ -13,6 +13,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
+from cachetools import LRUCache
+
 from veltrix.domain.accounts.account import Rates
 from veltrix.domain.events.event import BankTransfer, Event, EventStatus, TicketType
 from veltrix.domain.events.programme import split_ticket_kind_key
@@ -310,8 +312,8 @@ class TicketLines:
         self._paid_elsewhere = paid_elsewhere
         self._itemized = itemized
         self._has_qr_codes = itemized or not is_joined_by_link(event.spec)
-        self._rows: dict[tuple[object, ...], MailText] = {}
-        self._sums: dict[tuple[str, int, str], Lines] = {}
+        self._rows: LRUCache[tuple[object, ...], MailText] = LRUCache(_ROWS_MAX)
+        self._sums: LRUCache[tuple[str, int, str], Lines] = LRUCache(_ROWS_MAX)
         self._transfers: dict[tuple[bool, bool], MailText] = {}
 
     def add_tickets(
@@ -355,8 +357,6 @@ class TicketLines:
         for label, minor in amounts:
             line = self._sums.get((label, minor, currency))
             if line is None:
-                if len(self._sums) >= _ROWS_MAX:
-                    self._sums.clear()
                 line = self._sums[label, minor, currency] = Lines()
                 plain = Lines()
                 template = self._texts.total(self._language, label)
@@ -493,8 +493,6 @@ class TicketLines:
         cached = self._rows.get(key)
         if cached is not None:
             return cached
-        if len(self._rows) >= _ROWS_MAX:
-            self._rows.clear()
         plain, table = self._render_row(key, column=self._itemized), self._render_row(key, column=True)
         row = self._rows[key] = table._replace(text=plain.text)
         return row

@@ -17,7 +17,7 @@ async def encrypt_replacement(
     replaced: EncryptedPayload,
 ) -> EncryptedPayload:
     """Encrypt `data` under a new key, for a `RemoveAttendee` command."""
-    key_id, key = submitter.reserve.take_now() or await submitter.reserve.take()
+    key_id, key = await submitter.reserve.take()
     command_id = system_command_id(cached_event, registration_id, key_id)
     nonce = submitter.random_bytes.token(NONCE_BYTES)
     return encrypt_person(data, key, nonce, cached_event.event.id, command_id, key_id, replaced.form_version)

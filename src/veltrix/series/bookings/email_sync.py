@@ -34,7 +34,7 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.events import has_passed
 from veltrix.domain.statement import order_statement
-from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
+from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import canonical_email, same_email
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.steps import At, NextStep, Step
@@ -276,15 +276,12 @@ class EmailSync:
             # upcoming event with an open invoice keeps its own mail, to which the invoice is attached.
             is_over = has_passed(cached_event.event, self._clock.now_ms())
             corrected_person.listed = is_over or (open_invoice(registration, order_of(registration)) is None)
-        # Take a new encryption key from the pool of pre-created keys, waiting only if it is empty.
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
         command_id = self._submitter.command_id(request, cached_event)
         command = Transfer(
             registration.id,
             cached_event.hashes.person(canonical_email(email) or ""),
-            encrypt_person(
-                corrected_person, key, nonce, registration.event, command_id, key_id, buyer.box.form_version
+            await self._submitter.encrypt(
+                corrected_person, registration.event, command_id, buyer.box.form_version
             ),
             corrects=True,
             follows=True,  # applies in any status

@@ -19,7 +19,7 @@ from veltrix.domain.events.event import EventSpec, Form
 from veltrix.domain.orders.registration import Registration, Source, Ticket
 from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.rules_versions import Since
-from veltrix.encoding.encryption import NONCE_BYTES, Consent, Person, PersonalData, encrypt_person
+from veltrix.encoding.encryption import Consent, Person, PersonalData
 from veltrix.encoding.requested_files import files_by_id
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.records.answer_files import AnswerFileStore
@@ -84,9 +84,7 @@ class RegistrationCopier:
 
     async def _encrypt(self, person: Person, target: CachedEvent, command_id: str) -> Guest:
         event = target.event
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-        payload = encrypt_person(person, key, nonce, event.id, command_id, key_id, event.spec.form.version)
+        payload = await self._submitter.encrypt(person, event.id, command_id, event.spec.form.version)
         return Guest(target.hashes.person(canonical_email(person.email) or command_id), payload)
 
 
