@@ -3,7 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar
+
+from veltrix.domain.seats.hall import Hall, Row, Section, parse_hall
+from veltrix.domain.seats.writing import write_hall
+
+_Part = TypeVar("_Part", Section, Row)
 
 
 def merged(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
@@ -56,3 +62,53 @@ def _by_identity(entries: list[Any]) -> dict[tuple[str, int], Any]:
         repetitions[identity := str(_identity(entry))] += 1
         identified[identity, repetitions[identity]] = entry
     return identified
+
+
+def merged_hall(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
+    """Like `merged`, for the texts of seating plans: `own` keeps only the seats that it has edited."""
+    if not (keeps_own and before and after and own) or own == before:
+        return merged(before, after, own, keeps_own=keeps_own)
+    old_hall, new_hall, own_hall = halls = [parse_hall(text) for text in (before, after, own)]
+    if _renames_edited_seat(old_hall, new_hall, own_hall) or old_hall.seats.keys().isdisjoint(own_hall.seats):
+        return own
+    return write_hall(_merged_parts([hall.sections for hall in halls], _merged_section))
+
+
+def _renames_edited_seat(before: Hall, after: Hall, own: Hall) -> bool:
+    """Whether a seat may have a new name, under which its edit would be lost."""
+    removed, added = before.seats.keys() - after.seats.keys(), after.seats.keys() - before.seats.keys()
+    return bool(added) and any(own.seats.get(key) != before.seats[key] for key in removed)
+
+
+def _merged_parts(
+    versions: Sequence[Sequence[_Part]], merge: Callable[[_Part, _Part, _Part], _Part]
+) -> tuple[_Part, ...]:
+    """Merge sections or rows by name. A part that only `own` has added keeps its position."""
+    before, after, own = ({part.name: part for part in parts} for parts in versions)
+    parts = [
+        merge(before[name], part, own[name]) if name in before else own.get(name, part)
+        for name, part in after.items()
+        if name in own or name not in before
+    ]
+    for position, part in enumerate(own.values()):
+        if part.name not in before and part.name not in after:
+            parts.insert(position, part)
+    return tuple(parts)
+
+
+def _merged_section(before: Section, after: Section, own: Section) -> Section:
+    rows = _merged_parts([before.rows, after.rows, own.rows], _merged_row)
+    best = after.best if own.best == before.best else own.best
+    return Section(own.name, rows, best if any(row.name == best for row in rows) else None)
+
+
+def _merged_row(before: Row, after: Row, own: Row) -> Row:
+    """Lay the seats out as in `own` if that row has added seats, and otherwise as in `after`."""
+    if after == before:
+        return own
+    old_seats, new_seats, own_seats = (
+        {seat.number: seat for seat in row.cells if seat} for row in (before, after, own)
+    )
+    seats = merged(old_seats, new_seats, own_seats, keeps_own=True)
+    layout = own if own_seats.keys() - old_seats.keys() else after
+    return Row(own.name, tuple(seats.get(cell.number) if cell else None for cell in layout.cells))

@@ -28,7 +28,7 @@ from veltrix.ports.system import Clock
 from veltrix.schemas.rescheduling import NEW_TIME_PARAMS, MovedTime, RescheduleBody, RescheduleImpact
 from veltrix.series.records import SeriesStore
 from veltrix.series.schemas import SeriesDateOut, occurrence_out
-from veltrix.series.update_records import What
+from veltrix.series.update_records import Inclusion, What
 from veltrix.series.updates import NOTIFIED_FIELDS, SeriesUpdates
 from veltrix.web.operations import EVENTS, Operation, QueryParam
 from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
@@ -66,6 +66,8 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     where possible, including donations unless `keep_donations` is set.
 
     With `merge`, all individually edited dates are included, and keep only the values that were edited.
+    `all_upcoming` includes the upcoming dates before `event`, and refuses a `hall` that would take a sold
+    seat from any date.
     """
 
     event: _Id  # the occurrence from which the update starts
@@ -77,10 +79,14 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     full_refund: bool | msgspec.UnsetType = msgspec.UNSET
     reschedule: RescheduleBody | msgspec.UnsetType = msgspec.UNSET
     keep_donations: bool = False
+    all_upcoming: bool = False
 
 
 _EVENT: Final = QueryParam(
     "event", "The event id of the first affected date.", {"type": "string"}, required=True
+)
+_ALL_UPCOMING: Final = QueryParam(
+    "all_upcoming", "`true` includes the upcoming dates before `event`.", {"type": "boolean"}
 )
 _WHAT: Final = QueryParam(
     "what",
@@ -160,7 +166,7 @@ class SeriesUpdateOperations:
         "Adds up `getRescheduleImpact` of the dates that `changeLaterDates` reschedules with `merge`.",
         scope=Scope.READ,
         filters_by_event=True,
-        query=(_EVENT, *NEW_TIME_PARAMS),
+        query=(_EVENT, *NEW_TIME_PARAMS, _ALL_UPCOMING),
         returns="What would follow",
         problems=("unknown_series", "invalid_body", *EVENT_CHANGE_ERRORS),
     )
@@ -169,11 +175,13 @@ class SeriesUpdateOperations:
     ) -> RescheduleImpact:
         if not is_id(EVENT, event := query.get("event", "")):
             raise invalid_query("event", "no_id")
-        _, later = await self.updates.find_affected(key.organizer, series_id, event, What.CHANGE)
+        _, affected = await self.updates.find_affected(
+            key.organizer, series_id, event, What.CHANGE, all_upcoming=query.get("all_upcoming") == "true"
+        )
         total = await self._rescheduling.impact(request, await self._event_cache.latest(event), query)
         times = total.event.starts_at, total.event.ends_at
-        new_times = await self.updates.new_times(key.organizer, series_id, event, times)
-        for occurrence, view, _ in later:
+        new_times = await self.updates.new_times(key.organizer, series_id, event, times, affected)
+        for occurrence, view, _ in affected:
             old_start = new_start = format_iso_local(view.event.spec.starts_ms(), view.event.spec.time_zone)
             if occurrence.event in new_times:
                 await asyncio.sleep(0)
@@ -210,6 +218,8 @@ class SeriesUpdateOperations:
         if body.keep_donations:
             await self._gateway.require_rules(0, Fix.UNIFORM_RETURNS.since)
         if not job_id and (change := body.reschedule or body.patch) is not None:
+            if body.all_upcoming and body.patch and isinstance(hall := body.patch.get("hall"), str):
+                await self.updates.check_hall(key.organizer, series_id, body.event, hall)
             first_update = await self.updates.update_first(
                 key, series_id, body.event, change, idempotency_key, request.language
             )
@@ -218,11 +228,11 @@ class SeriesUpdateOperations:
             series_id,
             body.event,
             body.what,
-            body.also,
+            Inclusion(also=body.also, merge=body.merge),
             job_key,
             refund=("tickets" if body.keep_donations else "everything") if body.refund else None,
             first=first_update,
-            merge=body.merge,
+            all_upcoming=body.all_upcoming,
             full_refund=body.full_refund is not False,
         )
         job = await self._jobs.records.get(key.organizer, job_id)

@@ -72,6 +72,8 @@ class SeriesUpdateParams(msgspec.Struct, omit_defaults=True):
     """Whether `refund` applies only to tickets."""
     rescheduling: RescheduleBody | None = None
     """The source event's request, if the occurrences are rescheduled instead of patched."""
+    all_upcoming: bool = False
+    """Whether the update also covers the upcoming occurrences before the source event."""
 
 
 class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):

@@ -14,6 +14,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, Final, Literal, NamedTuple
@@ -27,6 +29,8 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus, SeriesAnnouncement, SeriesMembership
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.rescheduling import time_between
+from veltrix.domain.seats.hall import HallError
+from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.validation.event import check_spec
 from veltrix.events.copies import body_of_spec, moved_body, spec_of_body
 from veltrix.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, JobKind, JobRunner
@@ -56,7 +60,7 @@ from veltrix.series.occurrence_settings import (
 )
 from veltrix.series.records import Occurrence, Series, spec_fingerprint
 from veltrix.series.schemas import is_manually_edited
-from veltrix.series.three_way_merge import merged
+from veltrix.series.three_way_merge import merged, merged_hall
 from veltrix.series.update_recipients import UpdateRecipients
 from veltrix.series.update_records import (
     Inclusion,
@@ -135,7 +139,7 @@ class SeriesUpdates:
         self.job_kind = JobKind("series-change", SeriesUpdateParams, SeriesUpdateProgress, self.step)
 
     async def find_affected(
-        self, organizer: str, series_id: str, event: str, action: What
+        self, organizer: str, series_id: str, event: str, action: What, *, all_upcoming: bool = False
     ) -> tuple[dict[str, Any], list[AffectedOccurrence]]:
         """The changed fields with their old values, and the occurrences that the update covers. Raises
         `Problem`."""
@@ -155,11 +159,13 @@ class SeriesUpdates:
             codes = with_code_texts(source_view.event.spec, series, cached_event.hashes).access_codes
             if not all(code.encrypted for code in codes):
                 old_values.pop("access_codes", None)  # a code without its text cannot be copied
-        now_ms = self._clock.now_ms()
+        upcoming = upcoming_occurrences(series, self._clock.now_ms())
+        other_upcoming = {occurrence.number for occurrence in upcoming} - {source.number}
         opens = action is What.OPEN
         affected = []
-        for candidate in upcoming_occurrences(series, now_ms) if opens else series.dates:
+        for candidate in upcoming if opens else series.dates:
             in_range = opens or _is_in_range(candidate, source, action)
+            in_range |= all_upcoming and candidate.number in other_upcoming
             candidate_view = (
                 await self._queries.event(candidate.event) if in_range and candidate.event else None
             )
@@ -175,6 +181,25 @@ class SeriesUpdates:
                     )
                 )
         return old_values, affected
+
+    async def _affected_by(self, context: UpdateContext) -> list[AffectedOccurrence]:
+        params = context.params
+        _, affected = await self.find_affected(
+            context.organizer, params.series, params.event, params.what, all_upcoming=params.all_upcoming
+        )
+        return affected
+
+    async def check_hall(self, organizer: str, series_id: str, event: str, hall: str) -> None:
+        """Raise `Problem` if an event's new seating plan would take a sold seat from another occurrence."""
+        _, affected = await self.find_affected(organizer, series_id, event, What.CHANGE, all_upcoming=True)
+        before = (await self._event_cache.latest(event)).event.spec.hall
+        with suppress(HallError):  # the patch of the event reports the mistake
+            for occurrence, view, is_edited in affected:
+                if taken := await self._queries.taken_seats(occurrence.event):
+                    spec = view.event.spec
+                    updated = replace(spec, hall=merged_hall(before, hall, spec.hall, keeps_own=is_edited))
+                    for fault in check_taken_seats(spec, updated, taken, {}):
+                        raise invalid_body(FieldFault("/hall", fault.code, fault.params))
 
     async def find_job_id(self, organizer: str, series_id: str, idempotency_key: str) -> str:
         """The id of the job that was started with this idempotency key; empty if there is none."""
@@ -239,17 +264,19 @@ class SeriesUpdates:
         series_id: str,
         event: str,
         action: What,
-        included_events: Sequence[str],
+        inclusion: Inclusion,
         dedup_key: str,
         *,
         refund: Literal["tickets", "everything"] | None,
         first: FirstOccurrenceUpdate | None = None,
-        merge: bool = False,
         full_refund: bool = True,
+        all_upcoming: bool = False,
     ) -> str:
         """Start the job and return its id. With `first`, the mails also cover the edit of that occurrence."""
         pending = await self._pending_updates(organizer, series_id)
-        old_values, affected = await self.find_affected(organizer, series_id, event, action)
+        old_values, affected = await self.find_affected(
+            organizer, series_id, event, action, all_upcoming=all_upcoming
+        )
         # Differences that neither this update nor a pending one copies leave the source manually edited.
         uncopied_fields = set(old_values) - (frozenset() if first is None else first.fields)
         uncopied_fields -= {name for update in pending if update.event == event for name in update.fields}
@@ -257,14 +284,14 @@ class SeriesUpdates:
             old_values = {name: old for name, old in old_values.items() if name in first.fields}
         elif action is What.CHANGE and not old_values:
             raise invalid_body(FieldFault("/event", "like_others"))
-        inclusion = Inclusion(also=list(included_events), merge=merge)
         params = SeriesUpdateParams(
             series_id, event, action, fields=list(old_values), occurrences=[], refund=bool(refund)
         )
+        params.all_upcoming = all_upcoming
         params.keep_donations = refund == "tickets" or UNSET
         params.full_refund = full_refund and (first is None or first.offers_full_refund)
         params.occurrences = _select(action, affected, inclusion)
-        params.merged_occurrences = [item.occurrence.number for item in affected if merge]
+        params.merged_occurrences = [item.occurrence.number for item in affected if inclusion.merge]
         if action is not What.CANCEL:
             await self._describe_change(organizer, params, first, inclusion)
         if pending:
@@ -276,9 +303,8 @@ class SeriesUpdates:
             params.announcement = first.announcement or UNSET
         if "categories" in old_values and (await self._event_cache.latest(event)).event.vat.last_change_kept:
             params.announcement = (params.announcement or {}) | {"keep_sold_vat": True}
-        if action is What.CHANGE and NOTIFIED_FIELDS.intersection(first.fields if first else old_values) == {
-            "join_url"
-        }:
+        notified_fields = NOTIFIED_FIELDS.intersection(first.fields if first else old_values)
+        if action is What.CHANGE and notified_fields == {"join_url"}:
             params.only_link = True
         key = series_api_key(organizer, series_id)
         job = await self._jobs.start(
@@ -332,11 +358,11 @@ class SeriesUpdates:
         series_id: str,
         event: str,
         times: tuple[str, str],
+        affected: Sequence[AffectedOccurrence],
         overwritten: Sequence[str] = (),
     ) -> dict[str, tuple[str, str]]:
-        """Return `SeriesUpdateProgress.new_times` for the occurrences after an event that gets `times`."""
+        """Return `SeriesUpdateProgress.new_times` for the occurrences that follow an event to `times`."""
         series = (await self._store.find(organizer, series_id)).value
-        _, affected = await self.find_affected(organizer, series_id, event, What.CHANGE)
         source = (await self._event_cache.latest(event)).event
         move = SeriesMove(series, _source_of(series, event), _start_before(source, times[0]), times)
         new_times = {series_id: move.template_times()}
@@ -359,15 +385,13 @@ class SeriesUpdates:
                 record = await self._jobs.records.get(context.organizer, context.id)
                 if record and await self._pending_updates(context.organizer, params.series, record.position):
                     return At(self._clock.now_ms() + _QUEUE_POLL_MS)
-                _, affected = await self.find_affected(
-                    context.organizer, params.series, params.event, params.what
-                )
-                progress.occurrences = _select(params.what, affected, params.queued)
+                progress.occurrences = _select(params.what, await self._affected_by(context), params.queued)
                 job.total = len(params.merged_occurrences or progress.occurrences)
             if (request := params.rescheduling) and not progress.new_times:
                 times = request.starts_at, request.ends_at or ""
+                affected = await self._affected_by(context)
                 progress.new_times = await self.new_times(
-                    context.organizer, params.series, params.event, times, params.overwritten
+                    context.organizer, params.series, params.event, times, affected, params.overwritten
                 )
                 return Step.CONTINUE  # store them first, so that a repeated step moves nothing twice
             if params.merge_base:
@@ -397,14 +421,12 @@ class SeriesUpdates:
         return Step.DONE
 
     async def _own_fields(self, context: UpdateContext, series: Series) -> dict[str, list[str]]:
-        params = context.params
-        _, affected = await self.find_affected(context.organizer, params.series, params.event, params.what)
         return {
             occurrence.event: list(
                 changed_fields(series, occurrence, await self._event_cache.latest(occurrence.event))
             )
-            for occurrence, _, is_edited in affected
-            if is_edited and occurrence.event not in params.overwritten
+            for occurrence, _, is_edited in await self._affected_by(context)
+            if is_edited and occurrence.event not in context.params.overwritten
         }
 
     async def _follows_message(self, context: UpdateContext) -> bool:
@@ -596,10 +618,11 @@ def _updated_fields(
         offset = time_between(context.progress.source_at, planned_start)
     after = shifted_body(source, offset)
     before = shifted_body(base, offset) if params.merge_base else own
-    return {
-        name: merged(before.get(name), after.get(name), own.get(name), keeps_own=name in own_fields)
-        for name in params.fields
-    }
+    updated = {}
+    for name in params.fields:
+        merge = merged_hall if name == "hall" else merged
+        updated[name] = merge(before.get(name), after.get(name), own.get(name), keeps_own=name in own_fields)
+    return updated
 
 
 def _updated_template(context: UpdateContext, series: Series) -> dict[str, Any]:

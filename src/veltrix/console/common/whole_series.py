@@ -2,7 +2,7 @@
 
 To change the price of a weekly class, the organizer opens the usual Tickets page, but with the id of the
 series in place of an event id. That page's API calls go through `SeriesAsEventApi`. Reads are answered from
-one upcoming occurrence, the model. A change is applied to the model and to all later occurrences.
+one upcoming occurrence, the model. A change is applied to all upcoming occurrences.
 """
 
 from __future__ import annotations
@@ -183,7 +183,7 @@ class SeriesAsEventApi(MemberApi):
         """Patch all occurrences. Values that were edited individually stay."""
         if version not in (None, f'"{(await self.read(EventOut, self._alias_path)).version}"'):
             raise Problem("precondition_failed")
-        body = {"event": self.model.id, "patch": patch, "merge": True}
+        body = {"event": self.model.id, "patch": patch, "merge": True, "all_upcoming": True}
         await self.post(f"{self._whole_series.api_path}/changes", body, key=key)
 
     async def _totals(self) -> dict[str, Any]:

@@ -65,9 +65,10 @@ async def read_impact(
         return None
     series, source = _series_and_source(visitor, event, fields)
     path = f"/v1/series/{series}" if series else f"/v1/events/{source}"
+    query = _new_times(event, patch) | ({"all_upcoming": "true"} if series == event.id else {})
     try:
         return await visitor.api.read(
-            RescheduleImpact, f"{path}/reschedule-impact", event=series and source, **_new_times(event, patch)
+            RescheduleImpact, f"{path}/reschedule-impact", event=series and source, **query
         )
     except Problem as problem:
         if problem.code == "upgrade_in_progress":
@@ -118,7 +119,7 @@ async def reschedule(
     body |= {name: name in fields for name in ("revalidate_tickets", "reopen", "open_sale_earlier")}
     series, source = _series_and_source(visitor, event, fields)
     if series:
-        change = {"event": source, "reschedule": body, "merge": True}
+        change = {"event": source, "reschedule": body, "merge": True, "all_upcoming": series == event.id}
         await visitor.api.post(f"/v1/series/{series}/changes", change, key=key)
     else:
         await visitor.api.post(f"/v1/events/{source}/reschedule", body, key=key)

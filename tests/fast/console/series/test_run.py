@@ -7,11 +7,12 @@ returns a team member's simulated browser, and `platform.organizer` is an API cl
 
 import pytest
 
-from tests.support.console.browsing import Browser, running_console
+from tests.support.console.browsing import Browser, form_of, running_console
 from tests.support.platform import order_body
 from tests.support.printing import pages_of, text_of
 from tests.support.series.series import advance_clock_to, create_weekly_series, fetch_dates, wait_for_series
 from tests.support.site.conference import ACCOUNT
+from veltrix.series.three_way_merge import merged_hall
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 IN_LAST_ROW = {"seats": [{"category": "std", "spot": "/B/1"}]}
@@ -154,3 +155,79 @@ async def test_buyer_with_email_cannot_be_erased_by_registration_id():
         for body in ({}, {"registration": order["id"]}):
             response = await platform.organizer.post(f"/v1/events/{events[0]}/erasures", json=body)
             assert response.status_code == 422 and "/email" in response.text
+
+
+async def edit_seats(browser, event_or_series, action, selection):
+    await browser.open(f"/console/events/{event_or_series}/seating")
+    return await browser.send({"action": action, "selection": selection})
+
+
+async def values_of(platform, events, field):
+    return [(await platform.organizer.get(f"/v1/events/{event}")).json()[field].strip() for event in events]
+
+
+@pytest.mark.parametrize("edited", [0, 2])
+async def test_a_row_is_also_removed_from_a_date_with_its_own_blocked_seat(edited):
+    async with running_console() as (platform, _, sign_in):
+        browser, (series, events) = await sign_in(), await create_run(platform)
+        await edit_seats(browser, events[edited], "block", "A: 1")
+        await edit_seats(browser, series, "remove", "B")
+        await wait_for_series(platform, series)
+        halls = await values_of(platform, events, "hall")
+        assert (halls.pop(edited), set(halls)) == ("A: 1x 2-4", {"A: 1-4"})
+
+
+async def test_a_row_stays_in_the_series_while_any_date_has_sold_one_of_its_seats():
+    async with running_console() as (platform, _, sign_in):
+        browser, (series, events) = await sign_in(), await create_run(platform)
+        await platform.register(events[2], order_body() | IN_LAST_ROW)
+        assert "seat 1 in row B, which is booked" in await edit_seats(browser, series, "remove", "B")
+        assert set(await values_of(platform, events, "hall")) == {"A-B: 1-4"}
+
+
+async def test_a_change_reaches_an_edited_next_date_but_no_date_that_has_begun():
+    async with running_console() as (platform, _, sign_in):
+        series, events = await create_run(platform)
+        await platform.organizer.patch(f"/v1/events/{events[1]}", json={"description": "With a reception"})
+        advance_clock_to(platform, "2031-03-18T20:00")
+        await edit_seats(await sign_in(), series, "remove", "B")
+        await wait_for_series(platform, series)
+        assert await values_of(platform, events[:3], "hall") == ["A-B: 1-4", "A: 1-4", "A: 1-4"]
+
+
+async def test_a_new_time_and_price_of_the_series_reach_an_edited_first_date():
+    async with running_console() as (platform, _, sign_in):
+        price = {"amount_minor": 1200, "currency": "EUR"}
+        series, events = await create_run(platform, price, payment={"at_door": True})
+        browser = await sign_in()
+        await edit_seats(browser, events[0], "block", "A: 1")
+        form = form_of(await browser.open(f"/console/events/{series}/tickets?edit=t-std"))
+        await browser.send(form | {"t0.price": "14"})
+        await wait_for_series(platform, series)
+        form = form_of(await browser.open(f"/console/events/{series}/settings/time"))
+        form["begins"] = form["begins"].replace("19:00", "18:00")
+        preview = (await browser.client.post(browser.page.url.path, data=form)).text
+        assert preview.count("Later date") == 5
+        await browser.send(form_of(preview))
+        await wait_for_series(platform, series)
+        first = (await platform.organizer.get(f"/v1/events/{events[0]}")).json()
+        assert first["categories"][0]["price"]["amount_minor"] == 1400
+        assert first["starts_at"] == "2031-03-18T18:00"
+
+
+@pytest.mark.parametrize(
+    ("after", "own", "expected"),
+    [
+        ("B-C: 1-3 4x", "B-C: 1x 2-4", "B-C: 1x 2-3 4x"),
+        ("B-C: 1-6", "B-C: _ 2x 3-4", "B-C: _ 2x 3-6"),
+        ("B-C: _ 2-4", "B-C: 1x 2-5", "B-C: _ 2-5"),
+        ("B-D: 1-4", "A-C: 1-4", "A-D: 1-4"),
+        ("B: 1-4", "B-C: 1-2 _ 3-4", "B: 1-2 _ 3-4"),
+        ("best C\nB-C: 1-5", "B: 1-4", "B: 1-5"),
+        ("= Stalls\nB-C: 1-4", "B-C: 1x 2-4", "B-C: 1x 2-4"),
+        ("1-2: 1-4", "B-C: 1x 2-4", "B-C: 1x 2-4"),
+    ],
+)
+def test_a_seating_plan_is_merged_seat_by_seat(after, own, expected):
+    """A date keeps its whole plan if a renamed seat would lose its block."""
+    assert merged_hall("B-C: 1-4", after, own, keeps_own=True).strip() == expected
