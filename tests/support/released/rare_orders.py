@@ -1,4 +1,4 @@
-"""Command sequences for rare cases of forms, discounts and chargebacks under version 12 of the business
+"""Command sequences for rare cases of forms, discounts and chargebacks since version 12 of the business
 rules.
 
 Their decisions are recorded at a release and replayed by later versions, so they need no assertions.
@@ -12,7 +12,15 @@ from dataclasses import replace
 from tests.support.domain.online_payments import FIRST_PAYMENT
 from tests.support.domain.partition import Partition, event_spec, text
 from tests.support.released.invalid_events import PASS, TITLE, refuse_creations
-from tests.support.released.rare_decisions import AS_HOLDER, AT_DOOR, DAYS, PROVIDER, STD, Sale
+from tests.support.released.rare_decisions import (
+    AS_HOLDER,
+    AT_DOOR,
+    DAYS,
+    ENCRYPTED_PAYLOAD,
+    PROVIDER,
+    STD,
+    Sale,
+)
 from veltrix.domain import commands, limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor
@@ -20,6 +28,7 @@ from veltrix.domain.events.event import AccessCode, Form, Question, QuestionKind
 from veltrix.domain.events.questions import Condition
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.orders.registration import InvoiceWish, PaymentMethod
 
 
 def invalid_options(partition: Partition) -> None:
@@ -116,6 +125,15 @@ def transfers_after_restores(partition: Partition) -> None:
         reference = payment_reference(sale[order])
         sale.transfer(order)
         sale.pay(order, 100, reference, MoneySource.TRANSFER)
+
+
+def recovered_payments(partition: Partition) -> None:
+    """Recover the payments of orders with and without an invoice request, and issue their invoices."""
+    sale = Sale(partition)
+    for fields in ({"invoice": InvoiceWish("INV", "en", ENCRYPTED_PAYLOAD)}, {}):
+        order = sale.order(payment=PaymentMethod.ONLINE, **fields)
+        sale.pay(order, 4000, FIRST_PAYMENT, PROVIDER, recovered=True)
+        sale.submit(commands.IssueInvoice(order, "INV", "en", ENCRYPTED_PAYLOAD))
 
 
 SCENARIOS = (
