@@ -191,6 +191,7 @@ season: $(DEV) ## play six months of three organizers under faults (SEED=7: that
 released: engines ## write tests/released/NAME: what this version offers and stores (NAME=0.7.0)
 	@$(BIN)/python -m tests.support.released.write $(or $(NAME),$(error NAME is missing: make released NAME=0.7.0))
 	@$(BIN)/python -m tests.support.released.write_incident $(NAME)
+	@$(BIN)/python -m tests.support.released.write_replica $(NAME)
 
 released-rules: $(DEV) ## record the decisions of rules versions that tests/released/rules lacks (NAME=0.7.0)
 	@$(BIN)/python -m tests.support.released.write_rules $(or $(NAME),$(error NAME is missing: make released-rules NAME=0.7.0))

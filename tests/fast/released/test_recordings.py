@@ -126,7 +126,8 @@ def test_recording_has_a_paid_ticket_transfer(recorded_responses):
 
 
 def test_recording_has_a_partly_used_pass(recorded_responses):
-    passes = bodies(recorded_responses, "registrations/*/visits")
+    passes_and_vouchers = bodies(recorded_responses, "registrations/*/visits")
+    passes = [body for body in passes_and_vouchers if body["visits"] > 1]
     assert {(visit_pass["visits"], visit_pass["used"], visit_pass["left"]) for visit_pass in passes} == {
         (5, 2, 3)
     }
@@ -145,6 +146,16 @@ def test_recording_has_an_invoice_cancelled_in_a_later_month(recorded_responses)
         documents = bodies(recorded_responses, f"registrations/*/invoices/*/{file_format}")
         assert len(documents) == len(invoices)
         assert any(f"{3 * PRICE_MINOR / 100:.2f}" in str(document) for document in documents)
+
+
+@pytest.mark.parametrize("deployment", ["embedded", "cluster"])
+def test_newest_recording_has_the_proof_of_a_draw_with_a_beacon(deployment):
+    public = {path: body for (who, path), body in RELEASES[-1].answers(deployment).items() if not who}
+    draws = {path: body for path, body in public.items() if re.fullmatch(r"/v1/events/\w+/draw", path)}
+    (path,) = [path for path, draw in draws.items() if draw.get("signature")]
+    assert (draws[path]["protocol"], draws[path]["phase"]) == ("veltrix-draw-3", "done")
+    assert all(draws[path][name] for name in ("commitment", "secret", "list_hash", "results_hash"))
+    assert not any(is_refusal(public[f"{path}/{file}"]) for file in ("entries", "results"))
 
 
 def test_refund_differing_by_one_cent_is_reported(recorded_responses):

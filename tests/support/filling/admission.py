@@ -54,7 +54,7 @@ async def _combined_mail(platform: RemotePlatform) -> None:
         mails = (
             Parser(policy=policy.default).parsestr(mail)
             for mail in platform.mails().values()
-            if "office@example.org" in mail
+            if re.search(r"\nTo:.*office@example\.org", mail)  # parsing all mails would stall the services
         )
         for mail in mails:
             if link := re.search(r"/a/([\w-]+)/tickets", mail.get_body(("plain",)).get_content()):

@@ -1,4 +1,4 @@
-"""Creates sample data for events that are translated, rescheduled or cancelled after tickets were sold."""
+"""Creates sample data for events that are translated, moved, postponed or cancelled after a sale."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ async def change_plans(platform: RemotePlatform) -> None:
     await _banquet(platform)
     await _night_tours(platform)
     await _abandoned_match(platform)
+    await _postponed_gala(platform)
 
 
 async def _banquet(platform: RemotePlatform) -> None:
@@ -79,6 +80,36 @@ async def _abandoned_match(platform: RemotePlatform) -> None:
     await platform.post_action(order, "money-returns", {"unused": True}, who=CLUB)
 
 
+async def _postponed_gala(platform: RemotePlatform) -> None:
+    """Postpone an event with refund terms and an invited donor, set a new date, and postpone it again."""
+    event = await platform.create_event(
+        CLUB,
+        "gala",
+        categories=[{"key": "seat", "price": PRICE}, {"key": "donation", "price": PRICE, "admits": 0}],
+        access_codes=[{"code": "FRIENDS", "discount": {"amount_minor": 500, "skips_groups": True}}],
+        payment={"at_door": True},
+        refund_steps=[{"hours": 48, "percent": 50}],
+    )
+    path = f"/v1/events/{event}"
+    guest = await platform.register_guest(event, "Posy Postponed")
+    await platform.post_action(guest["id"], "payments", {"amount_minor": PRICE["amount_minor"]}, who=CLUB)
+    await platform.api(CLUB, "POST", f"{path}/invitations", {"addresses": "dora@example.org"})
+    (invitation,) = (await platform.api(CLUB, "GET", f"{path}/invitations"))["items"]
+    token = invitation["url"].rpartition("/")[2]
+    await platform.register_guest(event, "Dora Donor", "donation", invitation=token)
+    await platform.api(CLUB, "POST", f"{path}/postpone", {"full_refund": False})
+    await _wait_for_jobs(platform, event)
+    await platform.api(CLUB, "POST", f"{path}/reschedule", {"starts_at": "2031-07-10T09:00"})
+    await _wait_for_jobs(platform, event)
+    texts = {"en": {"subject": "Next week", "text": "Bring a hat."}}
+    schedule = {"when": "at", "time": "2031-07-03T08:00:00Z"}
+    await platform.api(CLUB, "POST", f"{path}/messages", {"texts": texts, "send": schedule})
+    await platform.api(CLUB, "POST", f"{path}/postpone", {"change_note": "The roof leaks."})
+    await _wait_for_jobs(platform, event)
+    platform.record_example("", ref=guest["link"])
+
+
 async def _wait_for_jobs(platform: RemotePlatform, event: str) -> None:
     for job in (await platform.api(CLUB, "GET", f"/v1/jobs?event={event}"))["items"]:
-        assert (await platform.wait_for_job(CLUB, job))["status"] == "done"
+        if job["kind"] != "message":  # a scheduled message waits for its time
+            assert (await platform.wait_for_job(CLUB, job))["status"] == "done"

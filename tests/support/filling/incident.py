@@ -59,6 +59,8 @@ class Incident:
     """The id of the event whose sale stays paused after the restore."""
     _payer: Json = field(default_factory=dict)
     """The registration of Paula, who pays online and whose refund stalls."""
+    _late_payer: Json = field(default_factory=dict)
+    """The registration of Remy, who pays after the backup. The restore withholds his invoice."""
 
     async def create_history(self) -> None:
         """Create the earlier history while mails are only spooled, then advance the clock by `HISTORY_MS`."""
@@ -105,11 +107,13 @@ class Incident:
         for action in ("cancel", "money-returns"):
             await platform.post_action(refunded["id"], action, who=MERCHANT)
         await self._import_long_list()
+        self._late_payer = await self._check_out(self._concert, "Remy Recovered", invoice=COMPANY)
         closes_at = rfc3339(self.clock.now_ms() // 1000 * 1000 + 120_000)  # between backup and restore
         await platform.create_event(MERCHANT, "raffle", draw={"closes_at": closes_at, "beacon": False})
 
     async def after_backup(self) -> None:
-        """Place the orders that the restore will lose."""
+        """Place the orders that the restore will lose, and make a payment that it will recover."""
+        await self._pay(self._late_payer)
         for name in ("Lena Lost", "Leo Lost"):
             await self._buy_online(name)
         await self._buy_online("Mats Matinee", event=self._paused_event)
@@ -159,12 +163,20 @@ class Incident:
         assert restore["paused_sales"] and restore["paused_draws"], restore
 
     async def _buy_online(self, name: str, *, event: str = "", signed: bool = True) -> Json:
-        """Order and pay a ticket. Unless `signed`, the provider's webhook has a wrong signature."""
-        event = event or self._concert
-        payments = f"/v1/events/{event}/online-payments"
-        buyer = await self.platform.register_guest(event, name, payment="online")
+        buyer = await self._check_out(event or self._concert, name)
+        await self._pay(buyer, signed=signed)
+        return buyer
+
+    async def _check_out(self, event: str, name: str, **fields: Any) -> Json:
+        """Order a ticket, and open its online payment."""
+        buyer = await self.platform.register_guest(event, name, payment="online", **fields)
         payment = (await self.platform.post_action(buyer["link"], "online-payments"))["id"]
-        await self._wait_for(payments, id=payment, state="open")
+        await self._wait_for(f"/v1/events/{event}/online-payments", id=payment, state="open")
+        return buyer | {"online_payment": payment}
+
+    async def _pay(self, buyer: Json, *, signed: bool = True) -> None:
+        """Unless `signed`, the provider's webhook has a wrong signature."""
+        payment = buyer["online_payment"]
         self.provider.pay(self.provider.session_of(payment).id)
         _, _, content = self.provider.notices.pop()
         signature = self.provider.signature(content if signed else b"", self.clock.now_ms() / 1000)
@@ -173,8 +185,7 @@ class Incident:
         assert (
             await self.platform.connect().post(path, content=content, headers=headers)
         ).is_success == signed
-        await self._wait_for(payments, id=payment, state="paid")
-        return buyer | {"online_payment": payment}
+        await self._wait_for(f"/v1/events/{buyer['event']}/online-payments", id=payment, state="paid")
 
     async def _add_to_wallet(self, buyer: Json) -> None:
         file = await self.platform.connect().get(

@@ -13,6 +13,7 @@ from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.provider import Provider
 from tests.support.filling.served import AdjustableClock
 from tests.support.platform import new_idempotency_key
+from tests.support.slots import programme_item
 
 MERCHANT = "gamma"
 """The organizer that owns this sample data."""
@@ -41,6 +42,10 @@ PAID_EVENT: dict[str, Any] = {
     "seats_per_registration": 4,
 }
 Json = dict[str, Any]
+
+
+def _contact(name: str) -> Json:
+    return {"name": name, "email": f"{name.partition(' ')[0].lower()}@example.org"}
 
 
 class Merchant:
@@ -83,6 +88,9 @@ class Merchant:
         await self._sell_course()
         await self._sell_dates_and_pass()
         await self._book_dates_by_transfer()
+        await self._change_unpaid_dates()
+        await self._rebook_shared_table()
+        await self._invoice_addition()
         self._provider.pay_out("EUR")
         await self._refund_without_balance()
         books = await self._api("POST", "/v1/invoice-books", {"month": self._advance_month})
@@ -198,10 +206,13 @@ class Merchant:
     async def _transfer_ticket(self) -> None:
         """Transfer one of two paid and invoiced tickets to another person."""
         buyer, _ = await self._buy_online(self._concert, "Gus Giver", "seat", "seat", invoice={})
+        await self._pass_on_last_ticket(buyer, "Tara Taker")
+
+    async def _pass_on_last_ticket(self, buyer: Json, name: str) -> None:
         offer = await self._platform.post_action(
-            buyer["link"], "offers", {"seat": buyer["seats"][1]["number"]}
+            buyer["link"], "offers", {"seat": buyer["seats"][-1]["number"]}
         )
-        recipient = {"contact": {"name": "Tara Taker", "email": "tara@example.org"}}
+        recipient = {"contact": _contact(name)}
         await self._platform.api("", "POST", f"/v1/offers/{offer['offer']}/accept", recipient)
 
     async def _sell_course(self) -> None:
@@ -209,7 +220,7 @@ class Merchant:
         _, dates = await self._series("course", only_together=True)
         for name, payment in (("Cora Course", "online"), ("Carl Course", "transfer")):
             booking = {
-                "contact": {"name": name, "email": f"{name.split()[0].lower()}@example.org"},
+                "contact": _contact(name),
                 "dates": [{"event": date, "seats": [{"category": "seat"}]} for date in dates],
                 "payment": payment,
                 "invoice": COMPANY,
@@ -240,26 +251,75 @@ class Merchant:
     async def _book_dates_by_transfer(self) -> None:
         """Book two of a series' three dates, and pay for both with one bank transfer."""
         _, dates = await self._series("pottery")
+        link = await self._book_unpaid(dates[:2], "Bodo Booking")
+        await self._pay_dates_by_transfer(link, 2 * PRICE_MINOR)
+
+    async def _change_unpaid_dates(self) -> None:
+        """Change a date of a booking before its bank transfer arrives, and reschedule the later dates."""
+        series, dates = await self._series("drawing", changeable_until=0)
+        link = await self._book_unpaid(dates[:2], "Shay Shared")
+        changed = await self._platform.post_action(link, "other-dates", {"event": dates[2]})
+        self._platform.record_example("", ref=changed["link"])
+        update = {"event": dates[1], "merge": True, "reschedule": {"starts_at": "2031-06-17T10:00"}}
+        job = await self._api("POST", f"/v1/series/{series}/changes", update)
+        assert (await self._platform.wait_for_job(MERCHANT, job))["status"] == "done"
+
+    async def _rebook_shared_table(self) -> None:
+        """Transfer one seat of a group ticket, rebook the group, and give away a voucher for the series."""
+        table = PAID_EVENT["categories"][0] | {"admits": 2}
+        series, dates = await self._series("supper", {"categories": [table]}, changeable_until=0)
+        buyer, _ = await self._buy_online(dates[0], "Tilo Table")
+        await self._pass_on_last_ticket(buyer, "Nele Neighbour")
+        await self._platform.post_action(buyer["link"], "other-dates", {"event": dates[1]})
+        offer = {"visits": 1, "months": 60, "price": {"amount_minor": PRICE_MINOR, "currency": "EUR"}}
+        sale = (await self._api("POST", f"/v1/series/{series}/cards", offer))["event"]
+        giver, _ = await self._buy_online(sale, "Vera Voucher", "visits-1", answers={"begin": True})
+        await self._pass_on_last_ticket(giver, "Gil Gifted")
+
+    async def _invoice_addition(self) -> None:
+        """Correct the VAT of a paid invoice, change it for later sales, and invoice an added workshop."""
+        (seat,) = PAID_EVENT["categories"]
+        workshop = seat | {"key": "workshop", "title": "Workshop", "addon_to": []}
+        fields = PAID_EVENT | {
+            "categories": [seat | {"tax_percent": 7}, workshop],
+            "programme": [programme_item("knots", "10:00", "workshop")],
+        }
+        event = await self._platform.create_event(MERCHANT, "seminar", separate_invoices=True, **fields)
+        buyer, _ = await self._buy_online(event, "Sepp Separate", invoice=COMPANY)
+        await self._api("PATCH", f"/v1/events/{event}", {"categories": [seat, workshop]})
+
+        async def is_corrected() -> bool:
+            return len((await self._api("GET", f"/v1/registrations/{buyer['id']}/invoices"))["items"]) == 3
+
+        await self._platform.until(is_corrected)
+        await self._api(
+            "PATCH", f"/v1/events/{event}", {"categories": fields["categories"], "keep_sold_vat": True}
+        )
+        addition = {"seat": buyer["seats"][0]["number"], "category": "workshop", "slot": "knots/1"}
+        await self._platform.post_action(buyer["id"], "addons", addition, who=MERCHANT)
+
+    async def _book_unpaid(self, dates: list[str], name: str) -> str:
+        """Book dates that await one bank transfer, and return the link of the first."""
         booking = {
-            "contact": {"name": "Bodo Booking", "email": "bodo@example.org"},
-            "dates": [{"event": date, "seats": [{"category": "seat"}]} for date in dates[:2]],
+            "contact": _contact(name),
+            "dates": [{"event": date, "seats": [{"category": "seat"}]} for date in dates],
             "payment": "transfer",
         }
         booked = await self._platform.api(
             "", "POST", "/v1/bookings", booking, idempotency_key=new_idempotency_key()
         )
-        link = booked["dates"][0]["link"]
-        await self._pay_dates_by_transfer(link, 2 * PRICE_MINOR)
+        link: str = booked["dates"][0]["link"]
         self._platform.record_example("", ref=link)
+        return link
 
     async def _pay_dates_by_transfer(self, link: str, amount_minor: int) -> None:
         first = (await self._api("GET", f"/v1/registrations/{link}/dates"))["dates"][0]
         money = {"amount_minor": amount_minor, "source": "transfer"}
         await self._platform.post_action(first["registration"], "dates/payments", money, who=MERCHANT)
 
-    async def _series(self, slug: str, **options: Any) -> tuple[str, list[str]]:
+    async def _series(self, slug: str, fields: Json | None = None, **options: Any) -> tuple[str, list[str]]:
         """Create a series of three paid dates, and return its id and theirs."""
-        first = await self._platform.create_event(MERCHANT, slug, **PAID_EVENT)
+        first = await self._platform.create_event(MERCHANT, slug, **PAID_EVENT | (fields or {}))
         body = {"event": first, "rule": "FREQ=WEEKLY;COUNT=3", "open": True, **options}
         series = (await self._api("POST", "/v1/series", body))["id"]
 

@@ -6,6 +6,7 @@ import asyncio
 import io
 import json
 import lzma
+import os
 import re
 import tarfile
 from collections import Counter
@@ -49,12 +50,15 @@ class Release:
     def unpack_embedded(self, directory: Path) -> None:
         """Write the data directory of `veltrix serve`, as the release left it."""
         with tarfile.open(fileobj=io.BytesIO(self._read("embedded.tar.xz"))) as archive:
-            for member in archive:
-                if member.isfile():
-                    file = directory / member.name
-                    file.parent.mkdir(mode=0o700, exist_ok=True)
-                    file.write_bytes(archive.extractfile(member).read())
-                    file.chmod(0o600)
+            for member in filter(tarfile.TarInfo.isfile, archive):
+                _extract(archive, member, directory)
+
+    def unpack_replica(self, directory: Path) -> None:
+        """Write the folder `replica` and the exported master key `saved-key`."""
+        with tarfile.open(fileobj=io.BytesIO(self._read("replica.tar.xz"))) as archive:
+            for member in filter(tarfile.TarInfo.isfile, archive):
+                file = _extract(archive, member, directory)
+                os.utime(file, (member.mtime, member.mtime))
 
     def answers(self, deployment: str) -> Responses:
         """Return the recorded responses."""
@@ -108,15 +112,32 @@ class Release:
             yield from map(json.loads, lines)
 
 
+def _extract(archive: tarfile.TarFile, member: tarfile.TarInfo, directory: Path) -> Path:
+    file = directory / member.name
+    file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    file.write_bytes(archive.extractfile(member).read())
+    file.chmod(0o600)
+    return file
+
+
 RELEASES = sorted(
     (Release(path.parent) for path in RELEASED.glob("*/embedded.tar.xz")),
     key=lambda release: release.time_ms("embedded"),
 )
 """All recorded releases, oldest first."""
-INCIDENTS = [Release(folder) for folder in sorted(RELEASED.glob("*/incident"))]
-"""What releases stored after a restore, and during outages of the payment provider and the mail server."""
 PREVIOUS_RELEASE = next(release for release in reversed(RELEASES) if release.folder.name != __version__)
 """The release from which operators upgrade to this version."""
+PREVIOUS_FIRST = [PREVIOUS_RELEASE, *(release for release in RELEASES[::-1] if release != PREVIOUS_RELEASE)]
+"""All releases, with the previous one first, because `make test` runs the first case of an `alike` test."""
+
+
+def _recordings_in(subfolder: str) -> list[Release]:
+    folders = (release.folder / subfolder for release in PREVIOUS_FIRST)
+    return [Release(folder) for folder in folders if folder.exists()]
+
+
+INCIDENTS = _recordings_in("incident")
+"""What releases stored after a restore, and during outages of the payment provider and the mail server."""
 
 
 async def fetch_responses(

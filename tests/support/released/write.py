@@ -18,8 +18,8 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-from collections.abc import Iterable
-from contextlib import AsyncExitStack, closing
+from collections.abc import Iterable, Iterator
+from contextlib import AsyncExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -35,6 +35,7 @@ from tests.support.filling.money import MERCHANT, Merchant
 from tests.support.filling.outside import ExternalServices, external_services
 from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.provider import Provider
+from tests.support.filling.rooms import HOST, let_room
 from tests.support.filling.served import (
     FULL_SCOPES,
     URL,
@@ -59,7 +60,7 @@ from tests.support.released.questions import (
     questions_for,
     unanswered,
 )
-from tests.support.released.stored import DATABASES, fetch_responses
+from tests.support.released.stored import DATABASES, Responses, fetch_responses
 from tests.support.shared_engines import Engines, hosting
 from veltrix.adapters.kafka import KafkaLog
 from veltrix.adapters.sqlite.uploaded_files import FILES
@@ -68,7 +69,7 @@ from veltrix.domain import limits
 from veltrix.lab.cluster.tools import Tools
 
 PARTITIONS = 12
-ORGANIZERS = ("acme", "beta", MERCHANT, CLUB, MICROSOFT_CUSTOMER)
+ORGANIZERS = ("acme", "beta", MERCHANT, CLUB, MICROSOFT_CUSTOMER, HOST)
 ADVANCE_SALE_MS = 32 * limits.DAY_MS
 """How long ago the first invoices were written: in an earlier month, whatever the day."""
 SERVICES = (ServiceKind.PROCESSING, ServiceKind.TICKER, ServiceKind.NOTIFICATION, ServiceKind.REGISTRATION)
@@ -92,6 +93,7 @@ async def populate(
     await clock.later(ADVANCE_SALE_MS / 1000)
     # `fill` moves the clock ahead of PostgreSQL's, which delays mails. Steps that wait for mail come first.
     await create_announcement_samples(platform)
+    await let_room(platform)
     async with own_mail_accounts(platform, services.microsoft):
         draw = await open_beacon_draw(platform)  # a ticket lottery seeded by a public randomness beacon
         await change_guest_lists(platform)  # its erasure would delete the bank statement that `fill` uploads
@@ -132,6 +134,10 @@ async def write_responses(
     for request, response in responses.items():
         # Refusals such as 404 are worth recording, but rate limits (429) and server errors are not.
         assert not is_refusal(response) or response["status"] < 429, f"{request} failed: {response}"
+    write_answers(folder, deployment, responses)
+
+
+def write_answers(folder: Path, deployment: str, responses: Responses) -> None:
     lines = [{"who": who, "path": path, "answer": response} for (who, path), response in responses.items()]
     write_lines(folder / f"{deployment}-answers.jsonl.xz", lines)
 
@@ -240,18 +246,25 @@ def dump_database(cluster: Cluster, database: str) -> bytes:
     return b"".join(line for line in text.splitlines(keepends=True) if not line.startswith(for_psql))
 
 
-def main(name: str) -> None:
-    folder = RELEASED / name
+@contextmanager
+def new_recording(folder: Path) -> Iterator[tuple[Path, Path]]:
+    """Yield an output folder and a working directory. Only a complete recording reaches `folder`."""
     if folder.exists():
-        raise SystemExit(f"{name} is released, and its recording never changes.")
-    with tempfile.TemporaryDirectory() as directory, hosting() as engines:
+        raise SystemExit(f"{folder.relative_to(RELEASED)} is released, and its recording never changes.")
+    with tempfile.TemporaryDirectory() as directory:
         unfinished = Path(directory) / "recording"
         unfinished.mkdir()
-        asyncio.run(write_embedded(unfinished, Path(directory)))
-        asyncio.run(write_cluster(unfinished, Path(directory), engines))
+        yield unfinished, Path(directory)
         folder.mkdir()
         for file in unfinished.iterdir():
             write_parts(folder / file.name, file.read_bytes())
+
+
+def main(name: str) -> None:
+    folder = RELEASED / name
+    with new_recording(folder) as (unfinished, directory), hosting() as engines:
+        asyncio.run(write_embedded(unfinished, directory))
+        asyncio.run(write_cluster(unfinished, directory, engines))
     before = {
         line for file in folder.parent.glob("*/offered.txt") for line in file.read_text("utf-8").splitlines()
     }

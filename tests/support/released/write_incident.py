@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import shutil
 import sys
-import tempfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
@@ -38,7 +37,6 @@ from tests.support.observability.chat import Chat
 from tests.support.paths import RELEASED
 from tests.support.planning import CALIBRATION
 from tests.support.released import write
-from tests.support.released.parts import write_parts
 from tests.support.released.questions import get_operations, listed_examples, questions_for
 from tests.support.serving import served_app
 from tests.support.shared_engines import Engines, hosting
@@ -49,6 +47,7 @@ from veltrix.app.engines import ServiceKind
 from veltrix.app.problems.announced import AnnouncedFile
 from veltrix.domain import limits
 from veltrix.planning.store import save_calibration
+from veltrix.records.message_barriers import MessageBarrierStore
 
 SETTINGS = """
 [wallet]
@@ -81,7 +80,10 @@ async def _veltrix(directory: Path, *arguments: str | Path) -> int:
 @asynccontextmanager
 async def _served_until_alert(directory: Path, settings: str) -> AsyncIterator[ClientFactory]:
     """After the block, the platform runs until it has stored that the operator was alerted to a problem."""
-    with patch.multiple(limits, ALERT_INTERVAL_S=0.5, PROBLEM_CHECK_INTERVAL_S=0.5):
+    with (
+        patch.multiple(limits, ALERT_INTERVAL_S=0.5, PROBLEM_CHECK_INTERVAL_S=0.5),
+        patch.object(MessageBarrierStore, "remove"),  # a message leaves its barrier, as in a crash
+    ):
         async with served_app(Chat()) as url:
             config = config_of(directory, f'{settings}[alerts]\nchat_url = "{url}"\n')
 
@@ -114,7 +116,8 @@ async def _play(
             provider,
             clock,
         )
-        await incident.create_history()
+        with patch.object(limits, "READER_PAGE_FACTS", 1):  # so that reactions store a backlog
+            await incident.create_history()
     async with served(config) as connect:
         incident.platform.reconnect(connect)
         await incident.before_backup()
@@ -169,16 +172,8 @@ async def write_incident(folder: Path, directory: Path, engines: Engines) -> Non
 
 
 def main(name: str) -> None:
-    folder = RELEASED / name / "incident"
-    if folder.exists():
-        raise SystemExit(f"{name} is released, and its recording never changes.")
-    with tempfile.TemporaryDirectory() as directory, hosting() as engines:
-        unfinished = Path(directory) / "recording"
-        unfinished.mkdir()
-        asyncio.run(write_incident(unfinished, Path(directory), engines))
-        folder.mkdir()
-        for file in unfinished.iterdir():
-            write_parts(folder / file.name, file.read_bytes())
+    with write.new_recording(RELEASED / name / "incident") as (folder, directory), hosting() as engines:
+        asyncio.run(write_incident(folder, directory, engines))
 
 
 if __name__ == "__main__":

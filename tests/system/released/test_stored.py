@@ -43,6 +43,8 @@ from tests.support.released.stored import (
     DATABASES,
     INCIDENTS,
     ORGANIZER,
+    PREVIOUS_FIRST,
+    PREVIOUS_RELEASE,
     RELEASES,
     Difference,
     ExpectedChange,
@@ -72,7 +74,7 @@ def every(full: bool) -> int:
     return 1 if full else 6
 
 
-@pytest.fixture(params=RELEASES[::-1], ids=lambda release: release.folder.name)
+@pytest.fixture(params=PREVIOUS_FIRST, ids=lambda release: release.folder.name)
 def release(request: pytest.FixtureRequest) -> Release:
     selected: Release = request.param
     return selected
@@ -132,7 +134,7 @@ async def assert_same_responses(
 async def test_released_data_directory_reads_the_same_and_accepts_registrations(
     release: Release, embedded_settings: str, tmp_path: Path, every: int
 ):
-    """All requests of the last release are repeated, even without `--full`."""
+    """All requests of the previous release are repeated, even without `--full`."""
     async with moved_clock() as clock:
         clock.stop(release.time_ms("embedded"))
         config = config_of(tmp_path, embedded_settings)
@@ -142,7 +144,7 @@ async def test_released_data_directory_reads_the_same_and_accepts_registrations(
         organizer = organizer or bearer(await new_key(config, ORGANIZER, FULL_SCOPES))
         async with served(config, decides=False) as connect:
             await assert_same_responses(
-                release, "embedded", connect, organizer, 1 if release is RELEASES[-1] else every
+                release, "embedded", connect, organizer, 1 if release is PREVIOUS_RELEASE else every
             )
         clock.set(clock.now_ms())  # resume the stopped clock
         async with served(config) as connect:
@@ -225,7 +227,7 @@ async def cluster(
         await restored.drop()
 
 
-@pytest.mark.alike(every=len(RELEASES) - 1)  # the newest and the oldest
+@pytest.mark.alike(every=len(RELEASES) - 1)  # the previous and the oldest
 async def test_released_cluster_data_reads_the_same_and_accepts_registrations(
     release: Release, cluster: Cluster, every: int
 ):
@@ -243,7 +245,7 @@ async def test_released_cluster_data_reads_the_same_and_accepts_registrations(
         assert await run_audit(config) > command_count
 
 
-@pytest.fixture(params=INCIDENTS[::-1], ids=lambda incident: incident.folder.parent.name)
+@pytest.fixture(params=INCIDENTS, ids=lambda incident: incident.folder.parent.name)
 async def incident(
     request: pytest.FixtureRequest, tmp_path: Path
 ) -> AsyncIterator[tuple[Release, str, MailServer]]:

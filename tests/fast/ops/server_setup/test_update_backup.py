@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.released.stored import RELEASES
+from tests.support.released.stored import PREVIOUS_FIRST
 from veltrix.app.data_directory import DataDirectory
 from veltrix.config import load
 from veltrix.ops.backup import back_up
@@ -23,7 +23,7 @@ def test_only_the_data_of_an_earlier_version_needs_an_update(tmp_path):
 
 
 @pytest.mark.alike
-@pytest.mark.parametrize("release", RELEASES[::-1], ids=lambda release: release.folder.name)
+@pytest.mark.parametrize("release", PREVIOUS_FIRST, ids=lambda release: release.folder.name)
 async def test_backup_does_not_convert_the_data_of_a_release(tmp_path, release):
     data = tmp_path / "data"
     data.mkdir()

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tests.support.moving.killed import KILLED, CommandResult, veltrix
 from tests.support.moving.prepared import Cluster
-from tests.support.released.stored import RELEASES
+from tests.support.released.stored import PREVIOUS_RELEASE, RELEASES
 from veltrix.app.data_directory import DataDirectory
 
 
@@ -30,7 +30,8 @@ async def test_killed_move_never_leaves_both_source_and_target_usable(
     """
     data = DataDirectory(tmp_path / "old", tmp_path / "old" / "master.key")
     data.path.mkdir()
-    RELEASES[-1 if full else 0].unpack_embedded(data.path)
+    release = PREVIOUS_RELEASE if full else RELEASES[0]
+    release.unpack_embedded(data.path)
 
     async def move(die_at: int = 0) -> CommandResult:
         command = ("move", "--data", data.path, "--config", cluster.file)
