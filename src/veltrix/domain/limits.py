@@ -447,6 +447,7 @@ TRANSFERS_FOLLOWED_MAX: Final = 200  # registrations that are read for the page 
 PAYMENT_QUESTIONS_PER_REGISTRATION_MAX: Final = 20
 PAYMENT_QUESTIONS_MAX: Final = 1_000
 REFERENCE_OUTDATED_DAYS: Final = 60  # until then, a transfer may be a duplicate or a returned refund
+TRANSFER_BEFORE_ORDER_DAYS: Final = 60  # an organizer may enter an order after its money has arrived
 DISMISSED_PAYMENT_DAYS: Final = 60  # covers the closing of a month
 PAYMENT_QUESTION_DAYS: Final = 400  # longer than a file of a whole year
 PASSED_ON_FOLLOWED: Final = 10  # successive transfers through which a payment follows its ticket

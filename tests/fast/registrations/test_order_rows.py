@@ -177,7 +177,7 @@ async def test_a_statement_finds_the_debtor_while_the_rows_are_missing_and_reads
         await asyncio.sleep(60)
         await lose_rows(platform)
         amount = f"{bo['payment']['total_minor'] / 100:.2f}"
-        statement = f"Date,Amount,Name,Purpose,Currency\n2027-01-13,{amount},Bo,tickets,EUR\n"
+        statement = f"Date,Amount,Name,Purpose,Currency\n2031-01-13,{amount},Bo,tickets,EUR\n"
         with spy(platform.ledger, "registrations") as scans:
             response = await platform.organizer.post(
                 "/v1/bank-statements?dry_run=true", content=statement, headers={"content-type": "text/csv"}

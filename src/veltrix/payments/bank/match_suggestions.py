@@ -38,6 +38,11 @@ class Debtor:
     name_keys: frozenset[str]
     is_lapsed: bool
     """Whether it is an expired reservation for a past event, which no payment can restore."""
+    first_day: str
+    """The earliest booking date of a transfer that is likely to be for the registration."""
+
+    def may_have_paid_on(self, day: str) -> bool:
+        return not day or self.first_day <= day
 
 
 def split_amount(amount_minor: int, due: Iterable[tuple[str, int]]) -> tuple[Part, ...]:
@@ -82,9 +87,9 @@ class DebtorIndex:
         self._prefix_lengths = sorted({len(prefix) for prefix, _ in self._by_invoice}, reverse=True)
         self._pair_by_amount: dict[int, list[Debtor]] = {}
 
-    def suggest(self, amount_minor: int, text: str) -> MatchSuggestion:
+    def suggest(self, amount_minor: int, text: str, day: str) -> MatchSuggestion:
         """Suggest the debtors whose invoice number or name is in the text, or else the only debtor or pair
-        of debtors that owes exactly this amount.
+        of debtors that owes exactly this amount. `day` is the booking date, or empty.
         """
         if invoice_matches := self._find_by_invoice_number(text):
             return _suggestion(amount_minor, invoice_matches, "name")
@@ -93,16 +98,23 @@ class DebtorIndex:
             debtor for word in words for debtor in self._by_word.get(word, ()) if debtor.name_keys <= words
         ]
         if name_matches:
+            name_matches = [debtor for debtor in name_matches if debtor.may_have_paid_on(day)]
             name_matches = [debtor for debtor in name_matches if not debtor.is_lapsed] or name_matches
             name_matches.sort(key=lambda debtor: debtor.registration.decided_ms)
             exact_matches = [debtor for debtor in name_matches if debtor.due_minor == amount_minor]
             return _suggestion(amount_minor, exact_matches or name_matches, "name")
+        amount_matches = self._find_by_amount(amount_minor)
+        if all(debtor.may_have_paid_on(day) for debtor in amount_matches):
+            return _suggestion(amount_minor, amount_matches, "amount")
+        return MatchSuggestion()
+
+    def _find_by_amount(self, amount_minor: int) -> list[Debtor]:
         if amount_minor in self._by_amount:
             same_amount = self._by_amount[amount_minor]
-            return _suggestion(amount_minor, same_amount if len(same_amount) == 1 else [], "amount")
+            return same_amount if len(same_amount) == 1 else []
         if amount_minor not in self._pair_by_amount:
             self._pair_by_amount[amount_minor] = self._find_pair(amount_minor)
-        return _suggestion(amount_minor, self._pair_by_amount[amount_minor], "amount")
+        return self._pair_by_amount[amount_minor]
 
     def _find_by_invoice_number(self, text: str) -> list[Debtor]:
         """Return the debtors whose invoice numbers are in the text.

@@ -79,16 +79,25 @@ class ReferenceMatches:
     """Only the event id, for registrations that the import does not cover or the caller may not access."""
     last_days: dict[tuple[str, int], str]
     """For registrations that owe nothing, the last day on which a transfer is still likely to be for them."""
+    lapsed: set[tuple[str, int]]
+    """The references of expired reservations for past events."""
 
     def are_outdated(self, payment: StatementPayment) -> bool:
         """Whether the payment's references lead only to orders that were settled long before it."""
-        last_days = [
-            self.last_days.get((event, number))
+        last_days = [self.last_days.get(reference) for reference in self._known_references(payment)]
+        return bool(last_days) and all(day and day < payment.day for day in last_days)
+
+    def are_void(self, payment: StatementPayment) -> bool:
+        """Whether the payment's references are outdated, and lead only to expired reservations."""
+        return self.are_outdated(payment) and self.lapsed.issuperset(self._known_references(payment))
+
+    def _known_references(self, payment: StatementPayment) -> list[tuple[str, int]]:
+        return [
+            (event, number)
             for event, numbers in payment.references.items()
             for number in numbers
             if (event, number) in self.in_scope or (event, number) in self.out_of_scope
         ]
-        return bool(last_days) and all(day and day < payment.day for day in last_days)
 
 
 class PaymentMatcher:
@@ -114,15 +123,18 @@ class PaymentMatcher:
         for payment in payments:
             for event_id, numbers in payment.references.items():
                 references[event_id].update(numbers)
-        matches = ReferenceMatches({}, {}, {})
+        matches = ReferenceMatches({}, {}, {}, set())
         balances = dict[str, Balance]()
         for event_id, event_numbers in references.items():
             async for number, referenced, payer in self._find_by_reference(event_id, event_numbers):
                 current = (
                     await self._bookings.current_registration(scope.organizer, referenced.id) or referenced
                 )
-                if not payable_minor(current):
-                    matches.last_days[event_id, number] = await self._last_day(current)
+                event = (await self._event_cache.find(current.event)).event
+                if is_lapsed := _is_lapsed(event, current):
+                    matches.lapsed.add((event_id, number))
+                if is_lapsed or not payable_minor(current):
+                    matches.last_days[event_id, number] = _last_day(event, current)
                 if not scope.key.can_access_event(current.event) or not any(
                     map(scope.includes, (event_id, current.event))
                 ):
@@ -171,10 +183,10 @@ class PaymentMatcher:
             if due_minor := sum(payable_amounts(booking, registration).values()):
                 name = "" if data.person is None else data.person.name
                 name_keys = frozenset(phonetic_key(name).split())
-                is_lapsed = (
-                    registration.status is RegistrationStatus.EXPIRED and event.status is EventStatus.ENDED
+                is_lapsed = _is_lapsed(event, registration)
+                debtors.append(
+                    Debtor(registration, due_minor, name_keys, is_lapsed, _first_day(event, registration))
                 )
-                debtors.append(Debtor(registration, due_minor, name_keys, is_lapsed))
         return debtors
 
     async def _find_by_reference(
@@ -202,16 +214,6 @@ class PaymentMatcher:
             yield page
             await asyncio.sleep(0)  # let other requests run during a long scan
 
-    async def _last_day(self, registration: Registration) -> str:
-        """Return the day after which the event and all the registration's payments and refunds are old."""
-        event = (await self._event_cache.find(registration.event)).event
-        statement = statement_of(event, registration)
-        times_ms = [event.spec.ends_ms()]
-        times_ms += [line.payment.at_ms for line in statement.payments]
-        times_ms += [refund.at_ms for refund in statement.refunds]
-        last_ms = max(times_ms) + limits.REFERENCE_OUTDATED_DAYS * limits.DAY_MS
-        return local_day(min(last_ms, limits.CLOCK_MAX_MS), event.spec.time_zone).isoformat()
-
     async def _balance(self, booking: OrderOccurrences, registration: Registration) -> Balance:
         transferred = await follow_transfers(self._queries, registration)
         payable = payable_amounts(booking, registration) | {
@@ -224,6 +226,26 @@ class PaymentMatcher:
             paid_minor=statement_of(event, registration).paid_minor,
             manual_amounts=manual_payment_amounts(booking, BookedOccurrence(registration, event)),
         )
+
+
+def _is_lapsed(event: Event, registration: Registration) -> bool:
+    is_over = event.status in (EventStatus.ENDED, EventStatus.CANCELLED)
+    return is_over and registration.status is RegistrationStatus.EXPIRED
+
+
+def _first_day(event: Event, registration: Registration) -> str:
+    first_ms = registration.decided_ms - limits.TRANSFER_BEFORE_ORDER_DAYS * limits.DAY_MS
+    return local_day(first_ms, event.spec.time_zone).isoformat()
+
+
+def _last_day(event: Event, registration: Registration) -> str:
+    """Return the day after which the event and all the registration's payments and refunds are old."""
+    statement = statement_of(event, registration)
+    times_ms = [event.spec.ends_ms()]
+    times_ms += [line.payment.at_ms for line in statement.payments]
+    times_ms += [refund.at_ms for refund in statement.refunds]
+    last_ms = max(times_ms) + limits.REFERENCE_OUTDATED_DAYS * limits.DAY_MS
+    return local_day(min(last_ms, limits.CLOCK_MAX_MS), event.spec.time_zone).isoformat()
 
 
 def _ids_sharing_balance(booking: OrderOccurrences, registration: Registration) -> list[str]:

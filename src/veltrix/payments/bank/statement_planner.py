@@ -90,7 +90,7 @@ class StatementPlanner:
             self._questions, self._refund_accounts, scope, questions, id_allocator, self._clock.now_ms()
         )
         plans = [_new_plan(payment, history.get(payment.key), matches) for payment in payments]
-        await self._ignore_reused_references(scope, plans, matches)
+        await self._ignore_reused_references(scope, plans, matches, questions)
 
         async def check_earlier_imports(plan: Plan) -> None:
             """Change the action if an earlier import recorded the payment or created a question for it."""
@@ -118,12 +118,20 @@ class StatementPlanner:
         return StatementPlan(plans, history, questions)
 
     async def _ignore_reused_references(
-        self, scope: StatementScope, plans: Sequence[Plan], matches: ReferenceMatches
+        self,
+        scope: StatementScope,
+        plans: Sequence[Plan],
+        matches: ReferenceMatches,
+        questions: QuestionIndex,
     ) -> None:
-        """Ignore an outdated reference if the payer owes money for a current event.
+        """Ignore an outdated reference if its order has expired, or the payer owes money for a current event.
 
         Returning buyers repeat last year's transfer in their online banking, including its reference.
+        A reference stays ignored during the review, so that a later import cannot record the transfer too.
         """
+        for plan in plans:
+            if matches.are_void(plan.payment) or questions.is_open_without_reference(plan.seen.questions):
+                plan.ignore_references()
         outdated = [
             plan
             for plan in plans
@@ -317,7 +325,9 @@ def _review_reason(plan: Plan, scope: StatementScope, currencies: set[str]) -> R
 def _suggest_debtors(payment: StatementPayment, by_currency: Mapping[str, DebtorIndex]) -> MatchSuggestion:
     if payment.currency not in by_currency:
         return MatchSuggestion()
-    return by_currency[payment.currency].suggest(payment.amount_minor, f"{payment.payer} {payment.text}")
+    return by_currency[payment.currency].suggest(
+        payment.amount_minor, f"{payment.payer} {payment.text}", payment.day
+    )
 
 
 def _suggest_by_reference(plan: Plan) -> MatchSuggestion:

@@ -166,6 +166,10 @@ class QuestionIndex:
         answers = (self.answers[question] for question in questions if question in self.answers)
         return any(answer.events is None or event in answer.events for answer in answers)
 
+    def is_open_without_reference(self, questions: Iterable[str]) -> bool:
+        payments = (self.open[question].value for question in questions if question in self.open)
+        return any(not (payment.events or payment.reversal or is_legacy(payment)) for payment in payments)
+
     def is_dismissed(self, questions: Iterable[str]) -> bool:
         answers = [self.answers[question] for question in questions if question in self.answers]
         return bool(answers) and all(answer.dismissed for answer in answers)

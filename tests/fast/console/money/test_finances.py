@@ -91,10 +91,10 @@ async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
         ada, bob = await create_two_unpaid_orders(platform)
         manager = await sign_in(Role.MANAGER, events=(ada["event"],))
         importer = StatementImporter(platform)
-        await importer.results("2026-04-19,25.00,Bob,,secret ticket", "2026-04-19,3.00,Eve,,secret gift")
+        await importer.results("2031-04-19,25.00,Bob,,secret ticket", "2031-04-19,3.00,Eve,,secret gift")
         hidden = await importer.questions()
-        rows = [f"2026-04-20,25.00,,,{person['payment']['reference']}" for person in (ada, bob)]
-        page = await upload(manager, statement(*rows, gift := "2026-04-20,7.00,Dora,,a gift"))
+        rows = [f"2031-04-20,25.00,,,{person['payment']['reference']}" for person in (ada, bob)]
+        page = await upload(manager, statement(*rows, gift := "2031-04-20,7.00,Dora,,a gift"))
         assert "1 is for another event" in page
         assert "Autumn" not in page
         assert "secret" not in page

@@ -88,3 +88,60 @@ async def test_name_suggests_this_years_order_before_last_years_expired_one(plat
     importer = StatementImporter(platform)
     await importer.results("2032-02-25,25.00,Ada,,camp")
     assert await suggested(importer) == [new["id"]]
+
+
+@pytest.mark.parametrize("name", ["Ada", "Bob"])
+@pytest.mark.parametrize("for_one_event", [False, True])
+async def test_reference_of_last_years_expired_order_is_ignored(platform, old, for_one_event, name):
+    new = await order_next_year(platform, old, name)
+    importer = StatementImporter(platform, new["event"] if for_one_event else "")
+    for _ in range(2):
+        assert await importer.results(transfer_for(old)) == ["no_reference"]
+    assert await importer.paid(old, new) == [0, 0]
+    if name == "Ada":
+        (question,) = await importer.questions()
+        assert (await importer.answer(question)).is_success
+        for event in ("", old["event"]):
+            assert await StatementImporter(platform, event).results(transfer_for(old)) == ["known"]
+        assert await importer.paid(old, new) == [0, 2500]
+
+
+async def test_transfer_under_review_gets_no_second_question_once_the_new_order_is_paid(platform, old):
+    await pay(platform, old)
+    new = await order_next_year(platform, old)
+    importer = StatementImporter(platform)
+    await importer.results(transfer_for(old))
+    await pay(platform, new)
+    assert await importer.results(transfer_for(old)) == ["no_reference"]
+    assert await StatementImporter(platform, old["event"]).questions() == []
+
+
+@pytest.mark.parametrize("is_answered", [False, True])
+@pytest.mark.parametrize("for_one_event", [False, True])
+async def test_transfer_is_recorded_once_although_the_old_order_changes(
+    platform, old, for_one_event, is_answered
+):
+    new = await order_next_year(platform, old)
+    importer = StatementImporter(platform, new["event"] if for_one_event else "")
+    part_payment = transfer_for(old).replace("25.00", "10.00")
+    await importer.results(part_payment)
+    (question,) = await importer.questions()
+    if is_answered:
+        assert (await importer.answer(question)).is_success
+    await platform.organizer.post(f"/v1/registrations/{old['id']}/payments", json={"amount_minor": 100})
+    importers = [StatementImporter(platform, event) for event in ("", old["event"], new["event"])]
+    for other in importers:
+        await other.results(part_payment)
+    for other in reversed(importers):
+        for question in await other.questions():
+            await other.answer(question)
+    assert await importer.paid(old, new) == [100, 1000]
+
+
+@pytest.mark.parametrize("payer", ["Ada", "Bob"])
+async def test_last_years_transfer_is_not_suggested_for_this_years_order(platform, old, payer):
+    await pay(platform, old)
+    await order_next_year(platform, old)
+    importer = StatementImporter(platform)
+    await importer.results(f"2031-02-25,25.00,{payer},,camp")
+    assert await suggested(importer) == []

@@ -55,12 +55,12 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(plat
         await create_order(platform, name) for name in ("Ada", "Bob", "Cleo")
     ]
     file = statement(
-        f"2026-04-20,50.00,{ADA},{ada_reference}",
-        f"2026-04-20,50.00,{BOB},{bob_reference}",
-        "2026-04-20,50.00,Cleo,,tickets",
-        "2026-04-20,7.00,Dora,,a gift",
-        "2026-04-20,-900.00,Landlord,,rent",
-        f"2026-04-20,about 25,{ADA},{ada_reference}",
+        f"2031-04-20,50.00,{ADA},{ada_reference}",
+        f"2031-04-20,50.00,{BOB},{bob_reference}",
+        "2031-04-20,50.00,Cleo,,tickets",
+        "2031-04-20,7.00,Dora,,a gift",
+        "2031-04-20,-900.00,Landlord,,rent",
+        f"2031-04-20,about 25,{ADA},{ada_reference}",
     )
     importer = StatementImporter(platform)
     dry_run = await importer.import_statement(file, "?dry_run=true")
@@ -95,7 +95,7 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(plat
 async def test_equal_transfers_from_two_payers_are_both_recorded(platform):
     ada, reference = await create_order(platform)
     importer = StatementImporter(platform, ada["event"])
-    rows = [f"2026-04-20,25.00,{payer},{reference}" for payer in (ADA, BOB)]
+    rows = [f"2031-04-20,25.00,{payer},{reference}" for payer in (ADA, BOB)]
     assert [await importer.results(row) for row in rows] == [["recorded"], ["recorded"]]
     assert await importer.results(*reversed(rows)) == ["known", "known"]
     assert await importer.paid(ada) == [5000]
@@ -104,7 +104,7 @@ async def test_equal_transfers_from_two_payers_are_both_recorded(platform):
 async def test_equal_rows_of_one_file_are_separate_transfers(platform):
     ada, reference = await create_order(platform)
     importer = StatementImporter(platform)
-    row = f"2026-04-20,25.00,{ADA},{reference}"
+    row = f"2031-04-20,25.00,{ADA},{reference}"
     assert await importer.results(row) == ["recorded"]
     assert await importer.results(row, row) == ["known", "recorded"]
     assert await importer.results(row, row) == ["known", "known"]
@@ -114,18 +114,18 @@ async def test_equal_rows_of_one_file_are_separate_transfers(platform):
 @pytest.mark.parametrize(
     ("similar", "action", "paid_minor"),
     [
-        (f"2026-05-04,25.00,{ADA},{{}}", "record", 5000),
-        (f"2026-04-05,25.00,{ADA},{{}} second half", "record", 5000),
-        ("2026-04-05,25.00,EXAMPLE A.,,SVWZ+{}", "dismiss", 2500),
+        (f"2031-05-04,25.00,{ADA},{{}}", "record", 5000),
+        (f"2031-04-05,25.00,{ADA},{{}} second half", "record", 5000),
+        ("2031-04-05,25.00,EXAMPLE A.,,SVWZ+{}", "dismiss", 2500),
         (f",25.00,{ADA},{{}}", "dismiss", 2500),
-        (f"2026-04-05,25.00,{ADA},text was cut off", "dismiss", 2500),
+        (f"2031-04-05,25.00,{ADA},text was cut off", "dismiss", 2500),
     ],
 )
 async def test_possible_duplicate_becomes_one_question(platform, similar, action, paid_minor):
     """The cases are swapped day and month, another text, another format, no day, and no reference."""
     ada, reference = await create_order(platform)
     importer = StatementImporter(platform)
-    first = f"2026-04-05,25.00,{ADA},{reference}"
+    first = f"2031-04-05,25.00,{ADA},{reference}"
     second = similar.format(reference)
     assert await importer.results(first) == ["recorded"]
     for _ in range(2):
@@ -138,7 +138,7 @@ async def test_possible_duplicate_becomes_one_question(platform, similar, action
 
 async def test_an_instalment_of_another_day_is_recorded(platform):
     _, reference = await create_order(platform)
-    for day in ("2026-04-05", "2026-05-05"):
+    for day in ("2031-04-05", "2031-05-05"):
         assert await StatementImporter(platform).results(f"{day},25.00,{ADA},{reference}") == ["recorded"]
 
 
@@ -148,7 +148,7 @@ async def test_the_files_of_an_archive_may_overlap(platform):
     archive = io.BytesIO()
     with zipfile.ZipFile(archive, "w") as files:
         for number, payer in enumerate((ADA, ADA, "A. Example,")):
-            files.writestr(f"{number}.csv", statement(f"2026-04-20,25.00,{payer},{reference}"))
+            files.writestr(f"{number}.csv", statement(f"2031-04-20,25.00,{payer},{reference}"))
     report = await StatementImporter(platform).import_statement(archive.getvalue())
     assert [row["result"] for row in report["payments"]] == ["recorded", "question"]
     assert [row["reason"] for row in report["ignored"]] == ["repeated"]
@@ -161,7 +161,7 @@ async def test_a_waiting_payment_is_not_recorded_by_a_later_file(platform):
     importer = StatementImporter(platform)
     path = f"/v1/registrations/{ada['id']}/payments"
     await platform.organizer.post(path, json={"amount_minor": 2500})
-    assert await importer.results(row := f"2026-04-20,25.00,{ADA},{reference}") == ["recorded_before"]
+    assert await importer.results(row := f"2031-04-20,25.00,{ADA},{reference}") == ["recorded_before"]
     await platform.organizer.post(path, json={"amount_minor": -2500, "mistaken": True})
     assert await importer.results(row) == ["recorded_before"]
     assert await importer.paid(ada) == [0]
@@ -174,13 +174,13 @@ async def test_a_refused_payment_is_never_called_known(platform):
         body = {"amount_minor": 1, "reference": str(number)}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
     for _ in range(2):
-        assert await StatementImporter(platform).results(f"2026-04-20,20.00,{ADA},{reference}") == ["refused"]
+        assert await StatementImporter(platform).results(f"2031-04-20,20.00,{ADA},{reference}") == ["refused"]
 
 
 async def test_an_interrupted_import_is_completed_by_the_same_file(platform, monkeypatch):
     """The first import stores the rows as seen, but fails before recording them."""
     ada, reference = await create_order(platform)
-    rows = (f"2026-04-20,25.00,{ADA},{reference}", "2026-04-20,7.00,Dora,,a gift")
+    rows = (f"2031-04-20,25.00,{ADA},{reference}", "2031-04-20,7.00,Dora,,a gift")
 
     async def unavailable(*_):
         raise Unavailable("the log is away")
@@ -196,7 +196,7 @@ async def test_an_interrupted_import_is_completed_by_the_same_file(platform, mon
 
 async def test_reimport_stores_the_account_that_an_interrupted_import_missed(platform, monkeypatch):
     ada, reference = await create_order(platform)
-    row = f"2026-04-20,50.00,{ADA},{reference}"
+    row = f"2031-04-20,50.00,{ADA},{reference}"
 
     async def unavailable(*_):
         raise Unavailable("the process ends")
@@ -221,7 +221,7 @@ async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, r
 
     async with running_platform(rules_version=rules_version) as platform:
         ada, reference = await create_order(platform)
-        row = f"2026-04-20,50.00,{ADA},{reference}"
+        row = f"2031-04-20,50.00,{ADA},{reference}"
         with monkeypatch.context() as patch:
             if not was_stored:
                 patch.setattr(RefundAccountStore, "save_paying", skip)
@@ -246,7 +246,7 @@ async def test_old_reference_matches_after_two_rebookings(platform, sent_to):
     """`sent_to` is the index of the event for which the statement is imported, or None for all events."""
     _, events = await create_rebookable_series(platform, **PRICED)
     first = await order_by_transfer(platform, events[0], "Ada", seats=2)
-    rows = [f"2026-04-{day},25.00,{ADA},{first['payment']['reference']}" for day in (20, 21)]
+    rows = [f"2031-04-{day},25.00,{ADA},{first['payment']['reference']}" for day in (20, 21)]
     importer = StatementImporter(platform, "" if sent_to is None else events[sent_to])
     assert await StatementImporter(platform).results(rows[0]) == ["recorded"]
     second = await rebook(platform, first, events[1])
@@ -260,7 +260,7 @@ async def test_a_question_follows_a_rebooking(platform):
     _, events = await create_rebookable_series(platform, **PRICED)
     first = await order_by_transfer(platform, events[0], "Ada")
     importer = StatementImporter(platform, events[0])
-    assert await importer.results(f"2026-04-20,24.00,{ADA},{first['payment']['reference']}") == ["too_little"]
+    assert await importer.results(f"2031-04-20,24.00,{ADA},{first['payment']['reference']}") == ["too_little"]
     second = await rebook(platform, first, events[1])
     (question,) = await importer.questions()
     assert [(part["registration"], part["due_minor"]) for part in question["suggestion"]] == [
@@ -277,7 +277,7 @@ async def test_one_transfer_for_two_events_is_one_question(platform, first_part_
         await create_order(platform, "Ada", 1),
         await create_order(platform, "Bob"),
     )
-    row = f"2026-04-20,75.00,{ADA},{ada_reference} {bob_reference}"
+    row = f"2031-04-20,75.00,{ADA},{ada_reference} {bob_reference}"
     for importer in [StatementImporter(platform, ada["event"])] * first_part_alone + [
         StatementImporter(platform)
     ]:
@@ -293,7 +293,7 @@ async def test_payment_dismissed_for_one_event_can_be_assigned_to_another(platfo
     (ada, _), (bob, _) = await create_order(platform, "Ada"), await create_order(platform, "Bob")
     one_event = StatementImporter(platform, ada["event"])
     all_events = StatementImporter(platform)
-    row = "2026-04-20,50.00,Bob,,tickets"
+    row = "2031-04-20,50.00,Bob,,tickets"
     await one_event.results(row)
     await one_event.answer((await one_event.questions())[0], "dismiss")
     assert await one_event.results(row) == ["dismissed"]
@@ -311,19 +311,19 @@ async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(
     ada, ada_reference = await create_order(platform)
     importer = StatementImporter(platform)
     file = (
-        f"Date,Amount,Purpose\n2026-04-20,10.00,{swiss['payment']['reference']}\n"
-        f"2026-04-20,10.00,{ada_reference}\n"
+        f"Date,Amount,Purpose\n2031-04-20,10.00,{swiss['payment']['reference']}\n"
+        f"2031-04-20,10.00,{ada_reference}\n"
     )
     rows = (await importer.import_statement(file))["payments"]
     assert [(row["result"], row["currency"]) for row in rows] == [("recorded", "CHF"), ("recorded", "EUR")]
-    await importer.results("2026-04-20,7.00,Dora,,a gift")
+    await importer.results("2031-04-20,7.00,Dora,,a gift")
     (question,) = await importer.questions()
     refused = await importer.answer(question, parts=[{"registration": swiss["id"], "amount_minor": 700}])
     assert refused.json()["errors"][0]["field"] == "/parts/0/registration"
 
     platform.organizer = platform.client(await platform.new_key("write", organizer="other"))
     assert (await importer.answer(question, "dismiss")).status_code == 404
-    assert await importer.results(f"2026-04-20,40.00,{ADA},{ada_reference}") == ["no_reference"]
+    assert await importer.results(f"2031-04-20,40.00,{ADA},{ada_reference}") == ["no_reference"]
     (question,) = await importer.questions()
     refused = await importer.answer(question, parts=[{"registration": ada["id"], "amount_minor": 4000}])
     assert refused.json()["errors"][0]["field"] == "/parts/0/registration"
@@ -335,12 +335,12 @@ async def test_a_course_is_one_debtor_and_takes_its_instalments_in_order():
         order_path, ids, _ = await book_course_by_transfer(platform)
         importer = StatementImporter(platform)
         reference = reference_on((await platform.public.get(order_path)).text)
-        await importer.results("2026-04-19,150.00,,,pottery")
+        await importer.results("2031-04-19,150.00,,,pottery")
         (question,) = await importer.questions()
         assert [(part["registration"], part["amount_minor"]) for part in question["suggestion"]] == [
             (ids[0], 15000)
         ]
-        await importer.results(*(f"2026-04-20,{euros}.00,{ADA},{reference}" for euros in (60, 90)))
+        await importer.results(*(f"2031-04-20,{euros}.00,{ADA},{reference}" for euros in (60, 90)))
         assert await balances(platform, ids) == [2500] * 6
 
 
@@ -348,7 +348,7 @@ async def test_questions_beyond_the_limit_are_created_by_a_later_import(platform
     monkeypatch.setattr(limits, "PAYMENT_QUESTIONS_MAX", 1)
     await create_order(platform)
     importer = StatementImporter(platform)
-    file = statement("2026-04-20,7.00,Dora,,gift", "2026-04-20,8.00,Emil,,gift")
+    file = statement("2031-04-20,7.00,Dora,,gift", "2031-04-20,8.00,Emil,,gift")
     assert ["question" in row for row in (await importer.import_statement(file))["payments"]] == [True, False]
     await importer.answer((await importer.questions())[0], "dismiss")
     await importer.import_statement(file)
@@ -375,7 +375,7 @@ async def test_reads_grow_with_events_plus_rows(platform, monkeypatch):
         await reaction.catch_up()
     count_calls(platform.documents, "documents")
     rows = [
-        f"2026-04-20,{euros}.00,,,{text}" for _, text in [*orders, (None, "gift")] for euros in range(1, 9)
+        f"2031-04-20,{euros}.00,,,{text}" for _, text in [*orders, (None, "gift")] for euros in range(1, 9)
     ]
     await StatementImporter(platform).import_statement(statement(*rows), "?dry_run=true")
     assert 0 < reads["registrations"] <= 4 * len(orders)
@@ -386,7 +386,7 @@ async def test_reads_grow_with_events_plus_rows(platform, monkeypatch):
 async def test_an_erasure_deletes_a_statement_that_was_uploaded_for_all_events(platform):
     """The uploaded file may contain the person's name."""
     ada, reference = await create_order(platform)
-    file = f"A1,B1,C1,D1\n2026-04-20,25.00,99.00,{reference}\n"
+    file = f"A1,B1,C1,D1\n2031-04-20,25.00,99.00,{reference}\n"
     upload = await platform.organizer.post("/v1/bank-statements/uploads", content=file, headers=CSV)
     path = upload.headers["location"]
     columns = {"A": "day", "B": "amount", "D": "text"}

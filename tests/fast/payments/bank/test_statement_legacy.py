@@ -106,7 +106,7 @@ async def test_payment_recorded_by_0_7_is_recognized_or_becomes_a_question(
     it.
     """
     ada = await order_by_transfer(event_importer.platform, event_importer.event, "Ada", seats)
-    row = f"2026-04-20,25.00,{{}},{ada['payment']['reference']}"
+    row = f"2031-04-20,25.00,{{}},{ada['payment']['reference']}"
     await event_importer.results(*map(row.format, before))
     await downgrade_records_to_0_7(event_importer.platform)
     for importer in (StatementImporter(event_importer.platform), event_importer):
@@ -130,7 +130,7 @@ async def test_transfer_dated_after_the_0_7_import_becomes_a_question(event_impo
 async def test_open_questions_of_0_7_are_not_asked_twice(event_importer):
     """Release 0.7.0 created one question per event. They are listed once, and one answer closes all."""
     platform = event_importer.platform
-    row = "2026-04-20,25.00,Ada,,ticket"
+    row = "2031-04-20,25.00,Ada,,ticket"
     ada = await order_by_transfer(platform, event_importer.event, "Ada")
     all_events = StatementImporter(platform)
     other = StatementImporter(platform, await platform.open_event(**TRANSFER_PAYMENT, slug="spring"))
@@ -154,7 +154,7 @@ async def test_answered_questions_of_0_7_stay_answered(
 ):
     """A payment dismissed in 0.7.0 may have been recorded manually, or belong to another event."""
     platform = event_importer.platform
-    row = "2026-04-20,25.00,Ada,,ticket"
+    row = "2031-04-20,25.00,Ada,,ticket"
     await order_by_transfer(platform, event_importer.event, "Ada", seats=2)
     await event_importer.results(row)
     await downgrade_records_to_0_7(platform)
@@ -173,7 +173,7 @@ async def test_payment_recorded_for_one_event_is_known_for_all(event_importer, a
     The next listing, import or answer closes the leftovers.
     """
     platform = event_importer.platform
-    row = "2026-04-20,25.00,Ada,,ticket"
+    row = "2031-04-20,25.00,Ada,,ticket"
     ada = await order_by_transfer(platform, event_importer.event, "Ada")
     all_events = StatementImporter(platform)
     other, later = [
@@ -204,7 +204,7 @@ async def test_payment_dismissed_or_reversed_in_0_7_stays_open_for_other_events(
         ]
         ada = await order_by_transfer(platform, event_importer.event, "Ada")
         for importer in (event_importer, other):
-            await importer.results("2026-04-20,25.00,Ada,,ticket")
+            await importer.results("2031-04-20,25.00,Ada,,ticket")
         await downgrade_records_to_0_7(platform)
         await event_importer.answer(
             (await event_importer.questions())[0], "record" if is_reversed else "dismiss"
