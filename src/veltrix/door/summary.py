@@ -47,8 +47,8 @@ class DoorSummaryOperations:
     async def read(self, key: ApiKey, event: Event) -> DoorSummaryOut:
         # Bring the journal up to date, so that the totals include the latest sales.
         await self._journal.catch_up()
-        addons = {
-            ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is not None
+        addons_and_donations = {
+            ticket_type.key for ticket_type in event.spec.categories if not ticket_type.is_for_people
         }
         sees_all_devices = has_scope(key, Scope.READ)
         ticket_numbers = set[int]()
@@ -56,7 +56,7 @@ class DoorSummaryOperations:
         async for journal_row in self._journal.scan(RowFilter(event.organizer, events=frozenset({event.id}))):
             row = journal_row.row
             if isinstance(row, Charge):
-                if row.category not in addons:
+                if row.category not in addons_and_donations:
                     ticket_numbers.add(row.seat)
             elif (
                 row.kind in CASH_SIGNS

@@ -269,3 +269,11 @@ async def test_sale_is_refused_from_rules_13_if_its_addon_slot_is_full(rules, is
         first, second = [await till.post("door-sales", seats=seats, paid_by="at_door") for _ in range(2)]
         assert first["paid_minor"] == 2500
         assert (second == "full") == is_refused
+
+
+async def test_summary_does_not_count_a_donation_as_a_ticket():
+    price = {"amount_minor": 500, "currency": "EUR"}
+    categories = [{"key": "std", "price": price}, {"key": "gift", "price": price, "admits": 0}]
+    async with two_tills(categories=categories) as (_, till, _):
+        await till.post("door-sales", seats=[{"category": "std"}, {"category": "gift"}], paid_by="at_door")
+        assert await till.totals() == [("at_door", "payment", 1, 1000)]
