@@ -7,6 +7,7 @@ updates. The API shows both as a `MessageOut`.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from enum import StrEnum
@@ -31,6 +32,7 @@ from veltrix.web.problems import FieldFault
 
 HOUR_MS: Final = 3_600_000
 MISSED: Final = "missed"
+_TITLE_PLACEHOLDER: Final = re.compile(r"\{\{\s*title\s*\}\}")
 
 
 class MessageStatus(StrEnum):
@@ -75,6 +77,9 @@ class MessageWords(msgspec.Struct, forbid_unknown_fields=True):
 
     subject: Annotated[str, Meta(max_length=limits.TEMPLATE_SUBJECT_MAX_CHARS)]
     text: Annotated[str, Meta(max_length=limits.MESSAGE_MAX_CHARS)]
+
+    def subject_with_title(self, title: str) -> str:
+        return _TITLE_PLACEHOLDER.sub(lambda _: title, self.subject)
 
 
 _Short = Annotated[str, Meta(max_length=64)]

@@ -263,3 +263,13 @@ async def test_rescheduling_conflicts_with_a_concurrent_edit_but_not_with_timers
         await settle()
         assert response.status_code == status
         assert bool((await event_client.read(order))["seats"][0].get("checked_in_at")) == (status == 409)
+
+
+async def test_preview_fills_in_the_title_of_a_scheduled_message():
+    async with running_platform() as platform:
+        path = f"/v1/events/{await platform.open_event(title='Gala')}"
+        texts = {"en": {"subject": "Soon: {{ title }}", "text": "Bring a coat."}}
+        message = {"texts": texts, "send": {"when": "before_start", "hours": 24}}
+        assert (await platform.organizer.post(f"{path}/messages", json=message)).is_success
+        impact = (await platform.organizer.get(f"{path}/reschedule-impact", params=NEXT_DAY_TIMES)).json()
+        assert [time["name"] for time in impact["times"] if time["kind"] == "message"] == ["Soon: Gala"]

@@ -10,7 +10,6 @@ the event. The request body (see `body_of`) chooses the recipients in one of thr
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -57,7 +56,6 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _HOURS_PER_DAY: Final = 24
-_TITLE_PLACEHOLDER: Final = re.compile(r"\{\{\s*title\s*\}\}")
 _PREVIEW_RECIPIENTS_MAX: Final = 20  # people whose mail can be previewed
 _NAMED_RECIPIENTS_MAX: Final = 3
 _DEFAULT_DAYS: Final = {"before_start.days": "2", "after_end.days": "1"}
@@ -398,7 +396,7 @@ async def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> Me
     status = "unsent" if message.unsent else _status(message)
     return MessageSummary(
         message=message,
-        subject=_TITLE_PLACEHOLDER.sub(lambda _: text_of(event.title, visitor), words.subject),
+        subject=words.subject_with_title(text_of(event.title, visitor)),
         group=visitor.text["news"]["earlier"]
         if message.earlier
         else await describe_selection(visitor, event, message.to),

@@ -30,7 +30,8 @@ def moved_times(
         if old_ms and new_ms and (old_ms != new_ms or message.is_missed(after)):
             words = message.body.texts.get(language) or next(iter(message.body.texts.values()))
             new_time = None if message.is_missed(after) else format_timestamp(new_ms)
-            yield MovedTime("message", words.subject, format_timestamp(old_ms), new_time)
+            subject = words.subject_with_title(after.spec.title.best(language))
+            yield MovedTime("message", subject, format_timestamp(old_ms), new_time)
 
 
 def first_earlier_opening_ms(announced: EventSpec, earlier: EventSpec) -> int | None:
