@@ -117,6 +117,8 @@ class TaskKind(StrEnum):
     MISSED_MESSAGES = "missed_messages", TaskSpec("/messages")
     INACTIVE_CODES = "inactive_codes", TaskSpec("/activate-codes", urgent=True)
     REPAIRED_CODES = "repaired_codes", TaskSpec("/tickets")
+    # All remaining ticket types need a code, and their codes have expired.
+    CODES_EXPIRED = "codes_expired", TaskSpec("/tickets", urgent=True)
     # Applications for tickets await approval.
     APPLICATIONS = "applications", TaskSpec("/guests")
     # Tickets have no time slot.

@@ -43,7 +43,12 @@ from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.tasks.change_tasks import ChangeTaskFinder
 from veltrix.tasks.kinds import PAYMENT_ACCOUNT_PAGE, Task, TaskKind
-from veltrix.tasks.unsellable import oversized_ticket_types, unsellable_seats, unsellable_slot_places
+from veltrix.tasks.unsellable import (
+    is_locked_by_expired_codes,
+    oversized_ticket_types,
+    unsellable_seats,
+    unsellable_slot_places,
+)
 
 _STALLED_PAGES: Final = {
     WorkKind.PAYMENT: "/payments/online",
@@ -256,6 +261,8 @@ class OrganizationTaskFinder:
             yield Task(TaskKind.UNSELLABLE_SLOTS, event.id, count=unsellable_slot_places(spec))
             yield Task(TaskKind.UNSELLABLE_SEATS, event.id, count=unsellable_seats(spec))
             yield Task(TaskKind.OVERSIZED_TICKETS, event.id, count=oversized_ticket_types(spec))
+            if is_locked_by_expired_codes(spec, now_ms):
+                yield Task(TaskKind.CODES_EXPIRED, event.id)
             terms = spec.payment
             only_transfer = terms.transfer if terms and terms.online is None and not terms.at_door else None
             if only_transfer and costs_money(event) and not offers_transfer(spec, now_ms):

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from veltrix.domain.codes import locked_ticket_types
 from veltrix.domain.events.event import EventSpec, TicketType
+from veltrix.domain.events.window import Window
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.slots.timetable import event_slots
 
@@ -51,6 +53,27 @@ def oversized_ticket_types(spec: EventSpec) -> int:
         for ticket_type in spec.categories
         if ticket_type.admits > 1 and ticket_type.after is None and not ticket_type.withdrawn
     )
+
+
+def is_locked_by_expired_codes(spec: EventSpec, now_ms: int) -> bool:
+    """Whether the sale continues, but only with ticket types for which no valid code is left."""
+
+    def is_over(window: Window | None) -> bool:
+        return window is not None and window.closes_ms is not None and window.closes_ms <= now_ms
+
+    if spec.has_ended(now_ms) or (spec.windows and all(map(is_over, spec.windows))):
+        return False
+    remaining = {
+        ticket_type.key
+        for ticket_type in spec.categories
+        if ticket_type.is_for_people and not ticket_type.withdrawn and not is_over(ticket_type.window)
+    }
+    locked = locked_ticket_types(spec)
+    if "" not in locked and not remaining <= locked:
+        return False
+    codes = (*spec.access_codes, *(batch.effect for batch in spec.code_batches))
+    periods = [code.valid for code in codes if any(code.unlocks([key]) for key in remaining)]
+    return bool(periods) and all(map(is_over, periods))
 
 
 def _ticket_limit(spec: EventSpec, ticket_types: Sequence[TicketType]) -> int:

@@ -43,7 +43,7 @@ async def test_preview_lists_each_date_and_the_move_updates_calendars_and_messag
         path = f"/console/events/{series}/settings/time"
         form = form_of(await browser.open(path)) | AN_HOUR_LATER
         preview = (await browser.client.post(path, data=form)).text
-        assert (preview.count("Later date"), preview.count("Unchanged")) == (5, 1) and "1 booking" in preview
+        assert (preview.count("Other date"), preview.count("Unchanged")) == (5, 1) and "1 booking" in preview
         await browser.send(form_of(preview))
         await settle()
         starts = [(await date.slot_starts())["room/1"][11:] for date in dates]

@@ -540,6 +540,13 @@ async def transfers_ended(shop):
     await _send(shop, "PATCH", f"/v1/events/{event}", {"payment": {"at_door": True}})
 
 
+async def codes_expired(shop):
+    code = {"code": "MEMBERS", "closes_at": "2020-01-01T00:00:00Z"}
+    event = await shop.platform.open_event(access_codes=[code])
+    yield
+    await _send(shop, "PATCH", f"/v1/events/{event}", {"access_codes": [code, {"code": "FRIENDS"}]})
+
+
 async def no_vat(shop):
     await _send(shop, "PUT", "/v1/invoice-details", SELLER | {"exempt": ""})
     yield

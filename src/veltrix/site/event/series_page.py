@@ -45,11 +45,13 @@ from veltrix.site.common.month_calendar import month_calendar, requested_month
 from veltrix.site.common.page_cache import RenderedPage
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.ticket_types import TicketTypeView, free_by_pool
+from veltrix.site.event.code_checks import CODE_MAX_CHARS
 from veltrix.site.event.page_metadata import EventHead, series_head
 from veltrix.texts import texts
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
 _PUBLIC_OR_ENDED: Final = _PUBLIC_STATUSES | {EventStatus.ENDED}
@@ -111,16 +113,20 @@ class SeriesPages:
         """Serve the series page from the page cache. Raises `Problem` unknown_event."""
         series = await self.find(organizer, series_id)
         await self._pages.load_branding(request, organizer)
+        code = lenient_query(request.scope).get("code", "")[:CODE_MAX_CHARS]
+        render = partial(self._render, request, organizer, series_id, series, code)
+        if code:  # the page's links contain the code, which must not be cached
+            return (await render()).response
         return await self._pages.cache.respond(
             request,
-            partial(self._render, request, organizer, series_id, series),
+            render,
             fresh_s=limits.SERIES_PAGE_FRESH_S,
             sources=(series, request.branding),
             query=requested_month(request),
         )
 
     async def _render(
-        self, request: HttpRequest, organizer: str, series_id: str, series: Series
+        self, request: HttpRequest, organizer: str, series_id: str, series: Series, code: str
     ) -> RenderedPage:
         now_ms = self._clock.now_ms()
         upcoming = public_occurrences(series, now_ms)
@@ -136,7 +142,6 @@ class SeriesPages:
             else None
         )
         page_path = series_path(request.branding.alias or organizer, series_id, series.slug)
-        url = self._links.file(page_path)
         feed_url = self._links.file(f"/e/{request.branding.alias or organizer}/{series_id}/calendar.ics")
         course_state = await self._course_state(series, course)
         next_rows = [
@@ -151,7 +156,7 @@ class SeriesPages:
             event=with_series_title(page_view, series, featured, language),
             titles_differ=titles_differ(featured, language),
             tickets=page_view.on_sale or [ticket for ticket in page_view.tickets if not ticket.locked][:1],
-            head=self._head(request, url, featured[:_NEXT_SHOWN_MAX]),
+            head=self._head(request, self._links.file(page_path), featured[:_NEXT_SHOWN_MAX]),
             # Occurrences may have moved from their planned start (`at`), so describe the actual times.
             rule=describe_recurrence(
                 shift_recurrence(
@@ -171,6 +176,7 @@ class SeriesPages:
             **await self._pass_context(request, series, now_ms),
             **await self._calendar_context(request, series, upcoming, next_events, course_state, now_ms),
             here=page_path,
+            code=code,
             cover=Markup(cover_svg(series_id, request.branding.colour)),  # noqa: S704 - contains no user input
             feed=feed_url,
             subscribe=f"webcal://{feed_url.partition('://')[2]}",

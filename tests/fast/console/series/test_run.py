@@ -5,6 +5,8 @@ seat such as "/B/1" (row B, seat 1), and a door link lets a helper's phone check
 returns a team member's simulated browser, and `platform.organizer` is an API client.
 """
 
+import re
+
 import pytest
 
 from tests.support.console.browsing import Browser, form_of, running_console
@@ -207,7 +209,7 @@ async def test_a_new_time_and_price_of_the_series_reach_an_edited_first_date():
         form = form_of(await browser.open(f"/console/events/{series}/settings/time"))
         form["begins"] = form["begins"].replace("19:00", "18:00")
         preview = (await browser.client.post(browser.page.url.path, data=form)).text
-        assert preview.count("Later date") == 5
+        assert preview.count("Other date") == 5
         await browser.send(form_of(preview))
         await wait_for_series(platform, series)
         first = (await platform.organizer.get(f"/v1/events/{events[0]}")).json()
@@ -231,3 +233,28 @@ async def test_a_new_time_and_price_of_the_series_reach_an_edited_first_date():
 def test_a_seating_plan_is_merged_seat_by_seat(after, own, expected):
     """A date keeps its whole plan if a renamed seat would lose its block."""
     assert merged_hall("B-C: 1-4", after, own, keeps_own=True).strip() == expected
+
+
+async def test_tabs_of_the_series_name_the_date_whose_sale_times_they_show():
+    async with running_console() as (platform, _, sign_in):
+        period = {"closes_at": "2031-03-10T08:00:00Z"}
+        series, events = await create_run(
+            platform, windows=[period], access_codes=[{"code": "CLUB"} | period]
+        )
+        browser = await sign_in()
+        for page in ("tickets", "settings", "settings/period"):
+            html = await browser.open(f"/console/events/{series}/{page}")
+            assert re.search(r"sale times apply to [^<]*\b18\b", html), page
+            assert "sale times" not in await browser.open(f"/console/events/{events[0]}/{page}")
+
+
+async def test_code_in_a_link_is_kept_between_the_series_and_its_dates():
+    async with running_console() as (platform, _, _):
+        series, events = await create_run(platform, access_codes=[{"code": "R&B-CLUB"}])
+        query = "?lang=en&amp;code=R%26B-CLUB"
+        page = await platform.public.get(f"/e/acme/{series}?code=R%26B-CLUB")
+        assert f"/e/{events[1]}{query}" in page.text and f"/dates{query}" in page.text
+        assert "no-store" in page.headers["cache-control"]
+        assert "CLUB" not in (await platform.public.get(f"/e/acme/{series}")).text
+        page = await platform.public.get(f"/e/{events[1]}?code=R%26B-CLUB")
+        assert f'{query}">Other dates' in page.text
