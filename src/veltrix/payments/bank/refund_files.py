@@ -80,7 +80,7 @@ class RefundFiles:
         self._refunds = refunds
         self._unconfirmed = unconfirmed
         self._mails = mails
-        self.work = DueWork(WorkKind.REFUND_FILE, store.records, self.resume, retries, leased=False)
+        self.work = DueWork(WorkKind.REFUND_FILE, store.records, self.resume, retries)
 
     async def create(
         self, event: Event, can_see: Callable[[str], bool], random_id: bytes
@@ -443,9 +443,13 @@ class RefundFiles:
 
     async def _save(self, record: Record[RefundFile], file: RefundFile, due_ms: int) -> Record[RefundFile]:
         """Store the file. `due_ms` is when background work should resume it, or 0 if no work remains."""
-        saved = await self._store.records.change(record, file, due_ms=due_ms)
-        if saved is None:
-            raise Problem("unavailable").retry_after(1)
+        latest = record
+        while (saved := await self._store.records.change(latest, file, due_ms=due_ms)) is None:
+            # A worker's lease changes only the due time. Any other change means that the lock was lost.
+            stored = await self._reload(latest)
+            if stored.document.version <= latest.document.version or stored.value != record.value:
+                raise Problem("unavailable").retry_after(1)
+            latest = stored
         return saved
 
 

@@ -23,6 +23,7 @@ from tests.support.platform import running_platform
 from tests.support.site.order_page import amounts_by_kind, main_text
 from veltrix.domain.money.orders import order_of
 from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers, sepa_text
+from veltrix.ports.errors import Unavailable
 from veltrix.records.refund_accounts import BankAccount, EnteredAccount
 from veltrix.schemas.payment_methods import is_sepa
 
@@ -311,3 +312,27 @@ async def test_every_refund_in_a_file_has_a_name():
             )
         ).text
         assert transfers_in(content)[0][:2] == ((await refund_client.refunds())[0]["name"], IBAN)
+
+
+async def test_only_one_worker_retries_an_unfinished_file():
+    async with running_platform() as platform:
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        await refund_client.refund(await refund_client.create_paid_order("Ada", IBAN))
+        await platform.stop_processing()
+        platform.log.fault, platform.log.keeps = Unavailable("no quorum"), True
+        assert (await refund_client.create_file())["status"] == 503
+        log_length = await platform.log_length()
+        work = platform.service.features.bank_refunds.files.work
+        await asyncio.gather(work.run_round(), work.run_round())
+        assert await platform.log_length() == log_length + 1
+
+
+async def test_a_slow_request_creates_its_file_although_a_worker_has_leased_it():
+    async with running_platform() as platform:
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        await refund_client.refund(await refund_client.create_paid_order("Ada", IBAN))
+        await platform.stop_processing()
+        creation = asyncio.create_task(refund_client.create_file())
+        await asyncio.sleep(5)
+        await platform.start_processing()
+        assert await refund_client.transfers(await creation) == [(IBAN, "25.00")]
