@@ -11,6 +11,11 @@ INTENDED = [
         "Rules 14 decide unless the operator pins 13.", field=r".*\.rules_version", before=13, today=14
     ),
     ExpectedChange(
+        "An unchanged registration keeps its version, and nobody is notified.",
+        r"same name: PATCH .*",
+        r"body\.registration\.(version|changed_at)|(mails|webhooks)\[\]",
+    ),
+    ExpectedChange(
         "The description lists the refusal of a postponed event.",
         field=r".*\.responses\.409\.description",
         today=lambda text: "`event_postponed`" in text,

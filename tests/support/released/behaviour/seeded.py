@@ -64,6 +64,8 @@ class Sale:
     event: str = ""
     dates: list[str] = field(default_factory=list)
     orders: list[shop.Order] = field(default_factory=list)
+    change_count: int = 0
+    """Makes each corrected name a new one. The story "same name" covers the other case."""
 
     def set_up(self, site: Site) -> None:
         if self.kind == "online":
@@ -116,6 +118,7 @@ class Sale:
 
     def _change(self, site: Site, order: shop.Order) -> None:
         choose = self.random.choice
+        self.change_count += 1
         seat = {"seat": order.seat}
         changes: list[tuple[str, str, Any]] = [
             ("POST", "/cancel", {}),
@@ -124,7 +127,7 @@ class Sale:
             ("POST", "/addons", seat | {"category": "meal"}),
             ("POST", "/transfer", {"contact": shop.contact(choose(NAMES))} | choose([{}, seat])),
             ("POST", "/invoices", {"buyer": shop.COMPANY | {"street": choose(["Ring 3", "Ring 4"])}}),
-            ("PATCH", "", {"contact": {"name": choose(NAMES)}}),
+            ("PATCH", "", {"contact": {"name": f"{choose(NAMES)} {self.change_count}"}}),
             ("PUT", "/refund-account", {"account_holder": "Kim Payer", "iban": shop.BUYER_IBAN}),
             *(("POST", "/other-dates", {"event": date}) for date in self.dates),
         ]

@@ -102,6 +102,11 @@ def correct_invoice(site: Site) -> None:
     site.api("POST", f"{path}/invoices", {"buyer": shop.COMPANY | {"street": "Ring 3"}}, public=True)
 
 
+def send_same_name(site: Site) -> None:
+    order = shop.register(site, shop.open_event(site), "Ada", "std", payment="at_door")
+    site.api("PATCH", order.path(), {"contact": {"name": "Ada"}})
+
+
 def cancel_event(site: Site) -> None:
     event = shop.open_event(site)
     shop.pay_by_bank(site, event, shop.register(site, event, "Ada", "std", payment="transfer"), 40)
@@ -117,6 +122,7 @@ def stories(api_manual: Path, seeds: list[int]) -> dict[str, list[Part]]:
         "one address": [one_address],
         "member list": [member_list],
         "refunds by bank": [refunds_by_bank],
+        "same name": [send_same_name],
         "passes": [passes],
         "commands": [commands],
         "corrected invoice": [transfer_invoiced_ticket, correct_invoice],
