@@ -138,6 +138,8 @@ def _recordings_in(subfolder: str) -> list[Release]:
 
 INCIDENTS = _recordings_in("incident")
 """What releases stored after a restore, and during outages of the payment provider and the mail server."""
+REPLICAS = _recordings_in("replica")
+"""What Litestream wrote for each release since 1.1.0."""
 
 
 async def fetch_responses(

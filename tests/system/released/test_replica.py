@@ -10,7 +10,13 @@ import pytest
 from tests.support.e2e.running import wrong_clock
 from tests.support.filling.platform import Question
 from tests.support.filling.served import clients
-from tests.support.released.stored import ExpectedChange, Release, fetch_responses, unexplained_differences
+from tests.support.released.stored import (
+    REPLICAS,
+    ExpectedChange,
+    Release,
+    fetch_responses,
+    unexplained_differences,
+)
 from tests.support.released.write_replica import write_replica
 from tests.support.replica.machine import Machine
 from tests.support.replica.storage import replica_settings
@@ -40,6 +46,12 @@ async def assert_restorable(recording: Release, directory: Path) -> None:
     assert unexplained_differences(recorded, current, [NEW_PORT]) == ""
     exit_code, output = await machine.run("audit")
     assert exit_code == 0, output
+
+
+@pytest.mark.alike
+@pytest.mark.parametrize("recording", REPLICAS, ids=lambda recording: recording.folder.parent.name)
+async def test_the_replica_of_a_release_is_restored(recording: Release, tmp_path: Path):
+    await assert_restorable(recording, tmp_path)
 
 
 @pytest.mark.slow
