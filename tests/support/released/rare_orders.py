@@ -136,6 +136,15 @@ def recovered_payments(partition: Partition) -> None:
         sale.submit(commands.IssueInvoice(order, "INV", "en", ENCRYPTED_PAYLOAD))
 
 
+def booking_invoices(partition: Partition) -> None:
+    """Issue invoices for bookings whose other dates must be paid a day earlier or later."""
+    sale = Sale(partition)
+    for difference_ms in (-limits.DAY_MS, limits.DAY_MS):
+        order = sale.order()
+        due_ms = sale[order].pay_by_ms + difference_ms
+        sale.submit(commands.IssueInvoice(order, "INV", "en", ENCRYPTED_PAYLOAD, others_due_ms=due_ms))
+
+
 SCENARIOS = (
     invalid_options,
     reversed_chargebacks,

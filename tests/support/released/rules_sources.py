@@ -59,6 +59,7 @@ RARE_SCENARIOS: Final = {
     **dict.fromkeys(rare_decisions.SCENARIOS, rare_decisions.FIRST_RULES),
     **dict.fromkeys((*rare_orders.SCENARIOS, *rare_seating.SCENARIOS), 12),
     rare_orders.recovered_payments: 14,
+    rare_orders.booking_invoices: 14,
 }
 """Each scenario with its first rules version."""
 

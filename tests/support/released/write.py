@@ -50,7 +50,7 @@ from tests.support.filling.served import (
 )
 from tests.support.filling.venues import fill_venues
 from tests.support.moving.prepared import Cluster
-from tests.support.paths import RELEASED
+from tests.support.paths import RELEASED, ROOT
 from tests.support.released.offered import public_interface
 from tests.support.released.parts import write_parts
 from tests.support.released.questions import (
@@ -76,9 +76,9 @@ SERVICES = (ServiceKind.PROCESSING, ServiceKind.TICKER, ServiceKind.NOTIFICATION
 
 
 def write_lines(path: Path, lines: Iterable[Any]) -> None:
-    """Write xz-compressed JSON Lines."""
+    """Write xz-compressed JSON Lines, without the checkout's path, which references to the manual contain."""
     text = "".join(json.dumps(line, ensure_ascii=False) + "\n" for line in lines)
-    path.write_bytes(lzma.compress(text.encode(), preset=9))
+    path.write_bytes(lzma.compress(text.replace(f"{ROOT}/docs/", "docs/").encode(), preset=9))
 
 
 async def populate(
