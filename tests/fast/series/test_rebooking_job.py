@@ -26,6 +26,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import JoinOccurrence
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import received_id
+from veltrix.jobs.steps import Step
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ops.restoring.bookings import recover_bookings
 from veltrix.ops.restoring.session import RestoreSession
@@ -199,7 +200,7 @@ async def test_restore_resumes_an_unfinished_rebooking_from_the_log(monkeypatch)
         link, _, events = await create_paid_order(platform)
         backup = dict(platform.documents._documents)
         with monkeypatch.context() as patch:
-            patch.setattr(RebookingJob, "_join", AsyncMock(return_value=None))
+            patch.setattr(RebookingJob, "_join", AsyncMock(return_value=Step.DONE))
             assert (await rebook(platform, link, events[1])).status_code == 503
         platform.documents._documents = backup
         service = platform.service
