@@ -46,7 +46,7 @@ from veltrix.notification.wait import wait_for_wakeup
 from veltrix.notification.webhook_sender import Subscription, WebhookEndpoints
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import OFF, Tracer
-from veltrix.ports.errors import Fenced, PortError
+from veltrix.ports.errors import Fenced, PortError, Unavailable
 from veltrix.ports.feed import FactBatch, Feed
 from veltrix.ports.notification.notice_partitions import change_partition, follow_up_partition
 from veltrix.ports.notification.notices import WEBHOOK, FanOut, Notice, Notices, NoticeStatus, PlannedNotices
@@ -394,6 +394,7 @@ class Planner:
 
     async def _record(self, partition: int, batch: Sequence[NumberedFact]) -> None:
         try:
+            await self._require_in_ledger(batch[-1])
             for part in _split_at_erasures(batch):
                 await self._record_part(partition, part)
         except (Fenced, PortError):
@@ -401,6 +402,12 @@ class Planner:
             self.positions.pop(partition, None)
             self._to_read_from_ledger.add(partition)
             raise
+
+    async def _require_in_ledger(self, fact: NumberedFact) -> None:
+        """Raise `Unavailable` while reads lag behind the feed, because planning looks up earlier state."""
+        head = await self.queries.head(fact.partition)
+        if head is None or head.next_seq <= fact.seq:
+            raise Unavailable(f"fact {fact.partition}/{fact.seq} cannot be read yet")
 
     async def _record_part(self, partition: int, part: Sequence[NumberedFact]) -> None:
         after_seq = part[0].seq - 1

@@ -10,6 +10,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
+from copy import deepcopy
 
 import pytest
 from hypothesis import given
@@ -42,12 +44,13 @@ from veltrix.domain.commands import (
     ExtendHold,
     Guest,
     Move,
+    RecordPayment,
     Register,
     ReleaseHold,
     RemoveAttendee,
 )
 from veltrix.domain.decider import NEWEST_RULES
-from veltrix.domain.events.event import PoolSpec
+from veltrix.domain.events.event import PaymentTerms, PoolSpec
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.notices import addressees
 from veltrix.encoding.encryption import Person
@@ -349,6 +352,31 @@ async def test_unpublished_facts_are_not_planned(harness):
     await harness.publish()
     await process.plan()
     assert await harness.kinds_and_recipients(ada) == [("confirmed", ADA)]
+
+
+@pytest.mark.parametrize("missing_commands", range(4))
+async def test_notices_do_not_depend_on_how_far_reads_lag_behind_the_feed(harness, missing_commands):
+    """Only the ledger knows that Ada bought the ticket whose payment arrives after its transfer."""
+    ledger = harness.ledger
+    await harness.submit(AdoptRules(NEWEST_RULES))
+    event = await harness.event(event_spec(payment=PaymentTerms(at_door=True)))
+    states = [deepcopy(ledger._tables)]
+    ada = await harness.register(event, "Ada")
+    states.append(deepcopy(ledger._tables))
+    await harness.transfer(ada, "Bob", ada.seats[0].number)
+    states.append(deepcopy(ledger._tables))
+    await harness.submit(RecordPayment(ada.id, ADA, ada.seats[0].price_minor), event)
+    await harness.publish()
+    states.append(ledger._tables)
+
+    process = harness.new_process()
+    ledger._tables = states[-1 - missing_commands]
+    process.planner.receive(harness.hint(harness.facts))
+    with suppress(Unavailable):
+        await process.plan()
+    ledger._tables = states[-1]
+    await process.plan()
+    assert ("payment_recorded", ADA) in await harness.kinds_and_recipients(ada)
 
 
 async def test_notices_lost_in_a_failover_are_planned_again():
