@@ -170,7 +170,7 @@ class EventCache:
         gaps_before = self._gaps_by_partition[partition_of(event)]
         try:
             async with self._read_slots:
-                stored = await self._consistent_reads.find(lambda: self._queries.event(event))
+                stored = await self._consistent_reads.find(event, lambda: self._queries.event(event))
                 if stored is None:
                     return None
                 key_id = stored.event.hash_key

@@ -117,7 +117,7 @@ class DoorPaymentOperations:
             raise invalid_body(*faults)
         cached_event = await load_own_event(self._event_cache, request)
         event = cached_event.event
-        registration = await self._reads.find(lambda: self._queries.registration(body.registration))
+        registration = await self._reads.registration(body.registration)
         if registration is None or registration.event != event.id:
             raise Problem("unknown_registration")
         if body.undo and not await self._may_reverse(request.organizer_key, event, registration):

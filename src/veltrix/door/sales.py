@@ -23,7 +23,6 @@ from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.commands import KIND_OF, JoinOccurrence, Register
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventSpec, EventStatus
-from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.pricing import ticket_types_across_steps
 from veltrix.domain.orders.registration import SEATED, Arrangement, Registration
 from veltrix.domain.outcomes import Refusal
@@ -208,11 +207,10 @@ class DoorSaleOperations:
         return order
 
     async def _find(self, cached_event: CachedEvent, sale: str) -> Registration:
-        if is_id(REGISTRATION, sale):
-            registration = await self._reads.find(lambda: self._queries.registration(sale))
-            if registration is not None and registration.event == cached_event.event.id:
-                return registration
-        raise Problem("unknown_registration")
+        registration = await self._reads.registration(sale)
+        if registration is None or registration.event != cached_event.event.id:
+            raise Problem("unknown_registration")
+        return registration
 
     async def _rights(
         self, request: HttpRequest, cached_event: CachedEvent, registration: Registration

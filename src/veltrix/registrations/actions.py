@@ -42,7 +42,7 @@ from veltrix.domain.commands import (
     VerifyEntry,
 )
 from veltrix.domain.credentials import TICKET_LINK_PREFIX, Link
-from veltrix.domain.identifiers import REGISTRATION, created_ms_of, is_id
+from veltrix.domain.identifiers import REGISTRATION, created_ms_of
 from veltrix.domain.languages import tag_of
 from veltrix.domain.money.refunds import has_full_refund_offer
 from veltrix.domain.money.unpaid import is_provisional
@@ -563,7 +563,7 @@ class RegistrationOperations:
         if ref.startswith(REGISTRATION):
             assert scope is not None, "organizers may do whatever people may do with their own registration"
             key = require_scope(request.key, scope)
-            registration = await self._find(ref) if is_id(REGISTRATION, ref) else None
+            registration = await self._reads.registration(ref)
             if registration is None:
                 raise Problem("unknown_registration")
             cached_event = await self._event_cache.find(registration.event)
@@ -593,7 +593,7 @@ class RegistrationOperations:
                     return registration, former
             return None
 
-        if (resolved := await self._reads.find(find)) is None:
+        if (resolved := await self._reads.find(link.registration, find)) is None:
             raise Problem("unknown_registration")
         registration, former = resolved
         cached_event = await self._event_cache.find(registration.event)
@@ -630,7 +630,7 @@ class RegistrationOperations:
     async def _resolve_ticket_link(self, text: str) -> RegistrationAccess:
         """Resolve the link of a single ticket. Raises `Problem` unknown_registration or link_replaced."""
         link = self._links.signer.read_ticket_link(text)
-        registration = None if link is None else await self._find(link.registration)
+        registration = None if link is None else await self._reads.registration(link.registration)
         ticket = (
             None
             if link is None or registration is None
@@ -657,19 +657,14 @@ class RegistrationOperations:
             f"/v1/registrations/{normalized_link}",
         )
 
-    async def _find(self, registration_id: str, *, deleted: bool = False) -> Registration | None:
-        """Load a registration. Return None only if the primary database does not have it either."""
-        return await self._reads.find(
-            lambda: self._ports.queries.registration(registration_id, deleted=deleted)
-        )
-
     async def _is_gone(self, registration_id: str) -> bool:
         """Return whether a missing registration was deleted or lost in a restore, and will never appear.
 
         A restore processes all commands that remain in the log, so no older registration can appear later.
         """
-        if await self._find(registration_id, deleted=True) is not None:
-            return await self._find(registration_id) is None  # it may have been decided again just now
+        if await self._reads.registration(registration_id, deleted=True) is not None:
+            # The registration may have been decided again just now.
+            return await self._reads.registration(registration_id) is None
         restore = await RestoreStore(self._ports.documents).last()
         return restore is not None and created_ms_of(registration_id) < restore.restored_ms
 
@@ -686,7 +681,7 @@ class RegistrationOperations:
         if text[: len(TICKET_LINK_PREFIX)].lower() == TICKET_LINK_PREFIX:
             return await self._resolve_ticket_link(text)
         link = self._links.signer.read_link(text)
-        registration = None if link is None else await self._find(link.registration)
+        registration = None if link is None else await self._reads.registration(link.registration)
         is_genuine_but_missing = (
             link is not None and registration is None and self._links.verify_link(link) is not None
         )
@@ -694,7 +689,9 @@ class RegistrationOperations:
             raise Problem("unavailable").retry_after(1)
         if link is None or registration is None:
             is_lost = (
-                link and is_genuine_but_missing and await self._find(link.registration, deleted=True) is None
+                link
+                and is_genuine_but_missing
+                and await self._reads.registration(link.registration, deleted=True) is None
             )
             raise Problem("unknown_registration", params={"is_lost": is_lost})
         holder_version = registration.holder

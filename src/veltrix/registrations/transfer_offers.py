@@ -285,7 +285,7 @@ class TransferOfferOperations:
         offer = self._links.signer.read_offer(token)
         if offer is None or self._clock.now_ms() >= offer.until_h * _HOUR_MS:
             raise Problem("offer_over")
-        registration = await self._reads.find(lambda: self._queries.registration(offer.registration))
+        registration = await self._reads.registration(offer.registration)
         ticket = (
             None
             if registration is None

@@ -9,9 +9,11 @@ fact, which keeps the service's event cache current. All events here are in part
 from __future__ import annotations
 
 import asyncio
+from copy import deepcopy
 from typing import Any
 
 from tests.support.platform import order_body, running_platform
+from tests.support.restarts import disconnect_feed
 from veltrix.commands.settings import Settings
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Unavailable
@@ -149,6 +151,35 @@ async def test_valid_link_to_a_missing_registration_returns_503():
         assert (response.status_code, response.headers["retry-after"]) == (503, "1")
         forged = platform.signer.link(lost, holder=1)[:-4] + "aaaa"
         assert (await platform.public.get(f"/v1/registrations/{forged}")).status_code == 404
+
+
+async def test_ids_that_a_failover_lost_are_unavailable_until_they_are_decided_again():
+    """After a 404, an organizer would record a payment again whose command is already in the log."""
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        standby_tables = deepcopy(platform.ledger._tables)
+        disconnect_feed(platform)  # facts are published only once a standby has them
+        registration = (await platform.register(event)).json()["registration"]["id"]
+        lost_event = await platform.open_event()
+        lost_paths = f"/v1/registrations/{registration}", f"/v1/events/{lost_event}/registrations"
+        unknown_past_path, unknown_future_path = (
+            f"/v1/registrations/reg_{time_digit * 12}{'0' * 20}" for time_digit in "0f"
+        )
+
+        async def statuses(*paths):
+            return {(await platform.organizer.get(path)).status_code for path in paths}
+
+        await platform.stop_processing()
+        await platform.service.stop()
+        platform.ledger._tables = standby_tables
+        await platform.start_registration()
+        assert await statuses(*lost_paths) == {503}
+        assert await statuses(unknown_past_path) == {404}
+
+        await platform.start_processing()
+        await asyncio.sleep(10)
+        assert await statuses(*lost_paths) == {200}
+        assert await statuses(unknown_future_path) == {404}
 
 
 async def test_log_line_has_the_trace_id_of_the_response():

@@ -241,7 +241,7 @@ class Foundation:
             ports, signer, self.router, settings.body_max_bytes, settings.import_max_bytes
         )
 
-        self.reads = ConsistentReads(ports.queries)
+        self.reads = ConsistentReads(ports.queries, ports.log)
         self.event_cache = EventCache(ports.queries, ports.vault, consistent_reads=self.reads)
         self.waitlists = WaitlistPositions(ports.queries)
         self.cache_updates = CacheUpdates(self.event_cache, self.waitlists)

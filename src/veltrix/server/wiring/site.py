@@ -268,7 +268,6 @@ def _registration_pages(
             base.settings, base.signer, pages, actions, pay_pages, _reservations(base, features)
         ),
         DoorPayPages(
-            base.ports.queries,
             base.signer,
             base.reads,
             base.stores.payment_accounts,
@@ -411,7 +410,6 @@ def address_pages(base: Foundation, features: Features, pages: Pages) -> list[ob
             features.corrections,
             mailer,
             AddressProofs(
-                base.ports.queries,
                 base.ports.clock,
                 base.event_cache,
                 base.submitter.random_bytes,

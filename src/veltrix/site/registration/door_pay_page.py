@@ -9,7 +9,6 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.statement import statement_of
 from veltrix.payments.online.lifecycle import OnlinePayments
-from veltrix.ports.queries import Queries
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.site.common.pages import Pages
@@ -23,7 +22,6 @@ from veltrix.web.requests import HttpRequest, HttpResponse
 class DoorPayPages:
     def __init__(
         self,
-        queries: Queries,
         signer: Signer,
         reads: ConsistentReads,
         online_sales: OnlineSales,
@@ -32,7 +30,6 @@ class DoorPayPages:
         pay_pages: PayPages,
         payments: OnlinePayments,
     ) -> None:
-        self._queries = queries
         self._signer = signer
         self._reads = reads
         self._online_sales = online_sales
@@ -84,7 +81,7 @@ class DoorPayPages:
         link = self._signer.read_payer(token)
         registration = None
         if link is not None:
-            registration = await self._reads.find(lambda: self._queries.registration(link.registration))
+            registration = await self._reads.registration(link.registration)
         if link is None or registration is None or not self._signer.verify_payer(link, registration.holder):
             raise Problem("unknown_registration")
         access = await self._registrations.resolve_link(

@@ -35,7 +35,6 @@ from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import FAILED, OPEN
-from veltrix.ports.queries import Queries
 from veltrix.ports.registration import Ports
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
@@ -139,14 +138,12 @@ class AddressProofs:
 
     def __init__(
         self,
-        queries: Queries,
         clock: Clock,
         event_cache: EventCache,
         random_bytes: RandomBytes,
         reads: ConsistentReads,
         secret_key: bytes,
     ) -> None:
-        self._queries = queries
         self._clock = clock
         self._event_cache = event_cache
         self._random_bytes = random_bytes
@@ -167,7 +164,7 @@ class AddressProofs:
         token = self.decrypt(request.params["proof"], _token_decoder, owner=_PURPOSE, purpose=_PURPOSE)
         if token is None:
             raise Problem("address_link_over")
-        registration = await self._reads.find(lambda: self._queries.registration(token.registration))
+        registration = await self._reads.registration(token.registration)
         expired = self._clock.now_ms() >= token.until_h * _HOUR_MS
         if registration is None or expired:
             raise Problem("address_link_over")
