@@ -170,7 +170,8 @@ class BounceHandler:
             kind = AdminActionKind.REPLAY
             detail = f"bounce: sending limit {report.status}".rstrip()
             notice_filter = NoticeFilter(ids=(notice.id,), statuses=frozenset({NoticeStatus.ACCEPTED}))
-        idempotency_key = f"bounce {notice.id} {delivery.attempts}"
+        # The time identifies the attempt. Its number is used again if the server was unreachable.
+        idempotency_key = f"bounce {notice.id} {delivery.tried_ms}"
         return AdminAction(
             kind, notice.organizer, self.clock.now_ms(), notice_filter, detail, request=idempotency_key
         )

@@ -17,7 +17,7 @@ from tests.support.platform import Platform, order_body, running_platform
 from veltrix.domain.identifiers import notice_id
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.ports.notification.admin_actions import AdminActionKind
-from veltrix.ports.notification.notices import Notice, NoticeFilter, PlannedNotices
+from veltrix.ports.notification.notices import Notice, NoticeFilter, NoticeStatus, PlannedNotices, Result
 from veltrix.ports.notification.settings import Reason, Suppression
 
 RFC822_HEADERS = {"content-type": "message/rfc822"}
@@ -392,6 +392,18 @@ async def test_soft_bounce_does_not_suppress_the_address(status, bounce_kind):
             "suppressed": False,
         }
         assert await platform.notification_settings.suppressions("acme", after=None, limit=10) == []
+
+
+async def test_bounce_counts_once_per_attempt_even_if_an_outage_repeats_the_attempts_number():
+    async with platform_with_notice() as (platform, _, notice):
+        for now_ms in (1_000, 2_000):
+            (claimed,) = await platform.notices.claim(now_ms, limit=1, lease_ms=500)
+            for _ in range(2):
+                await platform.organizer.post("/v1/bounces", content=bounce_report(notice, "5.2.2"))
+            outage = Result(notice, claimed.fence, NoticeStatus.PENDING, "no server", now_ms, next_ms=now_ms)
+            await platform.notices.finish([outage])
+        actions = await platform.notification_settings.actions(after_seq=0, limit=10)
+        assert [action.kind for action in actions] == [AdminActionKind.DROP] * 2
 
 
 async def test_spam_complaint_suppresses_the_address():
