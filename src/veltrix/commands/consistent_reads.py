@@ -47,7 +47,7 @@ class ConsistentReads:
         await self._wait_for_barrier()
         head = await self._queries.head(partition_of(entity_id))  # first, so that `read` sees its commits
         result = await read()
-        if result is None and head is not None and head.log_time_ms <= created_ms_of(entity_id):
+        if result is None and head is not None and 0 < head.log_time_ms <= created_ms_of(entity_id):
             _, end_offset = await self._log.bounds(head.partition)
             if head.next_offset < end_offset:
                 raise Unavailable("the ledger has not caught up with the log")
