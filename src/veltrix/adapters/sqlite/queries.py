@@ -42,6 +42,7 @@ from veltrix.adapters.sqlite.schema import (
     row_id_of,
 )
 from veltrix.adapters.sqlite.snapshots import Snapshots
+from veltrix.adapters.sqlite.waitlist_counts import WaitlistCounts
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
@@ -210,6 +211,7 @@ class SqliteQueries:
         self._snapshots = snapshots
         self._blocks = Blocks()
         self._unindexed = UnindexedDecisions()
+        self._waitlist_counts = WaitlistCounts()
         self._events: LRUCache[str, Event] = LRUCache(limits.EVENTS_CACHED)
         self._views: LRUCache[str, EventView] = LRUCache(limits.EVENTS_CACHED)
 
@@ -294,10 +296,8 @@ class SqliteQueries:
             return dict(connection.execute(TAKEN_SEATS, (event,)))
 
     async def waiting_ahead(self, registration: Registration) -> int:
-        rows = self._snapshots.rows(
-            f"{_COUNT_WAITLISTED} AND arrival < ?", (registration.event, registration.arrival)
-        )
-        return int(rows[0][0])
+        with self._snapshots.read() as connection:
+            return self._waitlist_counts.ahead(connection, registration.event, registration.arrival)
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
         """Map each registration's id to an earlier active registration of the same person and event, if

@@ -8,6 +8,8 @@ list queries, a cursor of -1 or "" means the start.
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
 from tests.support.conformance.adapters import AdapterUnderTest, LedgerAdapter
@@ -175,16 +177,15 @@ async def test_waitlist_position_counts_earlier_waiting_registrations(
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
     owner = await new_partition_owner(ledger.adapter)
-    event = await owner.create(event_spec(1, waitlist=Waitlist(10)))
-    registrations = [await owner.create_registration(event) for _ in range(5)]
-    assert [await ledger.adapter.waiting_ahead(registration) for registration in registrations[1:]] == [
-        0,
-        1,
-        2,
-        3,
-    ]
-    await owner.decide(owner.envelope(Cancel(registrations[2].id), event))
-    assert [await ledger.adapter.waiting_ahead(registration) for registration in registrations[3:]] == [1, 2]
+    event = await owner.create(event_spec(1, waitlist=Waitlist(250)))
+    await owner.decide(*(owner.register(event) for _ in range(251)))
+    _, *waiting = await ledger.adapter.registrations(Filter(event), after=-1, limit=251)
+    assert len(waiting) == 250
+    random = Random(1)
+    for _ in range(3):
+        for position in random.sample(range(len(waiting)), len(waiting)):
+            assert await ledger.adapter.waiting_ahead(waiting[position]) == position
+        await owner.decide(owner.envelope(Cancel(waiting.pop(random.randrange(100)).id), event))
 
 
 async def test_history_lists_every_decision_about_a_person_in_one_event(
