@@ -60,8 +60,8 @@ ROWS_MAX: Final = 2_048
 """Rows of one statement, if their values do not exceed `VALUES_MAX`."""
 VALUES_MAX: Final = 32_766
 """Parameters of one statement: SQLite's default limit."""
-NONE: Final = -1
-"""Replaces NULL among bound values that are never negative: Python takes five times as long to bind None."""
+NONE: Final = -(2**62)
+"""Replaces NULL, because Python takes five times as long to bind None. No command has so large a number."""
 
 
 def bulk_insert(head: str, rows: Sequence[Sequence[object]], tail: str = "", columns: str = "*") -> Statement:
