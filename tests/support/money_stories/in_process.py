@@ -206,6 +206,8 @@ class InProcessTransport:
         await self._let_workers_run()
         for _ in range(RESTARTS_ROUNDS_MAX if self._fault is Fault.RESTARTS else SETTLE_ROUNDS_MAX):
             before = await self._activity()
+            if self._fault:  # a delay begins with the reaction to the last command, which a fault postpones
+                await self._let_workers_run()
             self.skip(timedelta(seconds=QUIET_S))
             if self._duplicate_refunds < self.provider.duplicate_refunds:
                 self._duplicate_refunds = self.provider.duplicate_refunds
