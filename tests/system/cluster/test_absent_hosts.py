@@ -18,6 +18,7 @@ from tests.support.cluster.guide_sale import open_sale, set_up
 from tests.support.cluster.machines import NAMES
 from tests.support.cluster.releases import RELEASES, check_out
 from tests.support.docs.server.debian import debian
+from veltrix.lab.load.client import ClientError
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(5400)]
 
@@ -98,7 +99,14 @@ async def wait_for_alerts(sale, status, subjects):
         statuses = [line.partition(":")[0] for line in sale.site.mailbox.alerts if subject in line]
         return statuses[-1:] == [status]
 
-    await sale.until(lambda: all(map(has_status, subjects)), f"no mail said {status} for {subjects}")
+    try:
+        await sale.until(lambda: all(map(has_status, subjects)), f"no mail said {status} for {subjects}")
+    except ClientError as error:
+        error.add_note("\n".join(sale.site.mailbox.alerts[-30:]))
+        for name in sale.site.machines.containers:
+            report = await run(sale.site, name, "veltrix cluster may-stop; journalctl -u 'veltrix-*' -n 20")
+            error.add_note(report.stdout)
+        raise
 
 
 async def wait_for_redundancy(sale, name):
