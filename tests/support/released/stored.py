@@ -297,6 +297,13 @@ NEW_IN_TEMPLATES = ExpectedChange(
 CORRECTED = [
     NEW_IN_TEMPLATES,
     ExpectedChange(
+        "An order that awaited a payment with a test key could get a real invoice.",
+        r"/v1/registrations/reg_01a2b(14203|14530|5d0e8|5d17e|abb8f|abc35)\w+/invoices.*",  # 0.7.0 to 0.9.0
+        "may_ask",
+        True,
+        False,
+    ),
+    ExpectedChange(
         "The report did not say which workshop or tour was sold.",
         r"/v1/events/\w+/report-workbook",
         r"Tickets\[\]\.Ticket",
