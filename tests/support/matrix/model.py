@@ -119,6 +119,8 @@ class Model:
         used = total - first if prelude is Prelude.USED else 0
         # A holder who returns the last ticket loses the quantity discount of the first.
         returned = 0 if used else total - self._total(tickets[:1], 1)
+        if prelude is Prelude.PASSED_ON:  # a new holder does not change the buyer's prices
+            returned = total - first
         holders_part = total - donation if prelude is Prelude.PASSED_ON else total
         value, percent = {
             WayOut.HOLDER_CANCELS_ORDER: (0 if used else holders_part, promised),
