@@ -210,15 +210,19 @@ async def live_settings(site):
 async def update_from_1_0_0(site):
     """Follow the update page on hosts with the files of 1.0.0, whose operator has changed a setting."""
     own_setting = "on_one veltrix-host patronictl edit-config --force --pg max_wal_size=2GB"
+    is_applied = "runuser -u postgres -- psql -c 'SHOW max_wal_size' | grep 2GB"
+    await site.shell("cp -a cluster inputs")
     await asyncio.to_thread(site.machines.boot, *NAMES)
     await site.follow("Generate the files")
     await site.shell(f"""
         on_all veltrix-host start etcd postgres
-        until {own_setting}; do sleep 3; done
-        until on_all "runuser -u postgres -- psql -c 'SHOW max_wal_size' | grep 2GB"; do sleep 3; done
+        on_one veltrix-host call retry standbys_stream  # a standby that is starting misses a new setting
+        {own_setting}
+        on_all "veltrix-host call retry sh -c \\"{is_applied}\\""
     """)
     settings_of_new_cluster = await live_settings(site)
     await asyncio.to_thread(site.machines.destroy, *NAMES)
+    await site.shell("rm -r cluster && mv inputs cluster")
 
     await asyncio.to_thread(site.machines.boot, *NAMES)
     source = check_out(RELEASES["1.0.0"], site.machines.directory / "released") / "src"
@@ -250,6 +254,9 @@ async def swap_in_small_empty_disks(sale):
     units, directories = "veltrix-etcd veltrix-kafka", "/var/lib/veltrix-etcd /var/lib/veltrix-kafka"
     subjects = ["Kafka lacks redundancy", "etcd lacks redundancy", f"the disk of {name} is nearly full"]
 
+    def metrics():
+        return site.machines.run(name, "curl --silent localhost:8080/metrics").stdout
+
     async def restart_after(command):
         await site.shell(
             f"ssh {name} 'systemctl stop {units} && {command} && systemctl start --no-block {units}'"
@@ -258,9 +265,11 @@ async def swap_in_small_empty_disks(sale):
     await restart_after(f"for path in {directories}; do mount -t tmpfs -o size=500M empty $path; done")
     await wait_for_alerts(sale, "Problem", subjects)
     assert await site.shell(f"ssh {name} find {directories} -type f") == ""
-    metrics = await site.shell(f"ssh {name} curl --silent localhost:8080/metrics")
-    assert 'veltrix_storage_free_bytes{directory="etcd"} 5' in metrics
-    assert 'veltrix_problems{kind="redundancy"} 2' in metrics
+    assert 'veltrix_storage_free_bytes{directory="etcd"} 5' in await asyncio.to_thread(metrics)
+    # Each process checks on its own schedule, and another one may have sent the alerts.
+    await sale.until(
+        lambda: 'veltrix_problems{kind="redundancy"} 2' in metrics(), "the metric did not show 2"
+    )
     await restart_after(f"umount {directories}")
     await wait_for_alerts(sale, "Resolved", subjects)
 
