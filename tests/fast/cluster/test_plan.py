@@ -177,3 +177,13 @@ def test_engines_and_dashboards_are_found_in_the_checkout():
     """Without settings, engines come from `.engines` and dashboards from `deploy` of this checkout."""
     assert Tools.from_environment({}).engines_directory == (ROOT / ".engines").resolve()
     assert deploy_directory() == ROOT / "deploy"
+
+
+def test_a_new_cluster_leaves_the_port_of_another_clusters_stopped_node_alone(monkeypatch):
+    other_cluster = range(20_000, 20_012)
+    stopped = other_cluster[9]
+    monkeypatch.setattr("veltrix.lab.cluster.plan.PORTS", range(20_000, 20_200))
+    monkeypatch.setattr(
+        "veltrix.lab.cluster.plan._is_free", lambda port: port == stopped or port not in other_cluster
+    )
+    assert {port for _ in range(50) for port in free_ports(12)} == set(range(20_100, 20_112))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import secrets
 import socket
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from pathlib import Path
@@ -17,6 +17,7 @@ FORMAT: Final = 1
 LOOPBACK: Final = "127.0.0.1"
 # Below the ephemeral port range, so that a node's ports are still free when it restarts.
 PORTS: Final = range(20_000, 32_000)
+_PORTS_PER_BLOCK: Final = 100
 
 
 class Profile(StrEnum):
@@ -148,20 +149,16 @@ def with_ports(plan: Plan, find_free_ports: Callable[[int], Sequence[int]]) -> P
 
 
 def free_ports(count: int) -> list[int]:
-    """Return free loopback ports, consecutive if possible."""
-    start = PORTS.start + secrets.randbelow(len(PORTS) // 100 - 1) * 100
-    ports: list[int] = []
-    for port in _ports_from(start):
-        if _is_free(port):
-            ports.append(port)
-        if len(ports) == count:
-            return ports
-    raise OSError(f"this machine has no {count} free ports between {PORTS.start} and {PORTS.stop}")
+    """Return consecutive loopback ports from a block that is entirely free.
 
-
-def _ports_from(start: int) -> Iterator[int]:
-    yield from range(start, PORTS.stop)
-    yield from range(PORTS.start, start)
+    In a partly used block, a free port may belong to a node of another cluster that is restarting.
+    """
+    starts = PORTS[::_PORTS_PER_BLOCK]
+    for start in secrets.SystemRandom().sample(starts, len(starts)):
+        block = range(start, start + max(count, _PORTS_PER_BLOCK))
+        if all(map(_is_free, block)):
+            return list(block[:count])
+    raise OSError(f"this machine has no block of free ports between {PORTS.start} and {PORTS.stop}")
 
 
 def _is_free(port: int) -> bool:
