@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import sqlite3
 import sys
+import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -61,10 +62,14 @@ class _Countdown:
         if event in _FILE_CHANGE_EVENTS or (event == "open" and _writes(arguments)):
             self.change()
 
-    def connect(self, *arguments: Any, **options: Any) -> sqlite3.Connection:
-        """Wrap `sqlite3.connect` so that each commit counts as a change."""
-        connection = _connect(*arguments, **options)
-        connection.set_trace_callback(lambda statement: self._statement(connection, statement))
+    def connect(self, database: str | Path, **options: Any) -> sqlite3.Connection:
+        """Wrap `sqlite3.connect` so that each commit counts as a change.
+
+        The audit's temporary databases do not count, because no later process opens them.
+        """
+        connection = _connect(database, **options)
+        if "/veltrix-audit-" not in str(database):
+            connection.set_trace_callback(lambda statement: self._statement(connection, statement))
         return connection
 
     def sync(self, file: int) -> None:
@@ -132,6 +137,7 @@ def _child(arguments: tuple[str, ...], home: str, die_at: int, output: str) -> N
     for name in [name for name in os.environ if name.startswith(("VELTRIX_", "XDG_"))]:
         del os.environ[name]
     os.environ["HOME"] = home
+    tempfile.tempdir = home  # a killed command leaves its temporary files behind
     descriptor = os.open(output, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600)
     os.dup2(descriptor, 1)
     os.dup2(descriptor, 2)
