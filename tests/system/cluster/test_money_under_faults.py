@@ -90,6 +90,22 @@ async def cluster_shop(cluster, double, key):
     assert audit["verdict"] == "PASS", audit
 
 
+async def pay_by_transfer_and_cancel(cluster_shop, link):
+    shop, path = cluster_shop.shop, f"/v1/registrations/{await cluster_shop.id_of(link)}"
+    payment = {"amount_minor": 2000, "source": "transfer", "reference": "1"}
+    await shop.call("POST", f"{path}/payments", payment)
+    await shop.call("POST", f"/v1/registrations/{link}/cancel", public=True)
+    account = {"account_holder": "Buyer", "iban": "DE02120300000000202051"}
+    await shop.call("PUT", f"{path}/refund-account", account)
+
+
+async def issue_withheld_invoice(cluster_shop, link):
+    """A recovered payment gets no invoice until the organizer issues it, because the buyer may have one."""
+    assert not await cluster_shop.invoices(link)
+    await cluster_shop.shop.call("POST", f"/v1/registrations/{await cluster_shop.id_of(link)}/invoices", {})
+    assert await cluster_shop.invoices(link)
+
+
 async def test_a_restore_accounts_for_money_in_flight(cluster_shop, tmp_path):
     """At backup time a checkout is open, an online refund is pending, and a bank refund is owed.
 
@@ -116,16 +132,7 @@ async def test_a_restore_accounts_for_money_in_flight(cluster_shop, tmp_path):
     (links["open"],) = await shop.order([event], "open@example.org", invoice={})
     payments["open"] = await cluster_shop.open_checkout([links["open"]])
     (links["bank"],) = await shop.order([event], "bank@example.org", payment="transfer")
-    bank_order_path = f"/v1/registrations/{await cluster_shop.id_of(links['bank'])}"
-    await shop.call(
-        "POST", f"{bank_order_path}/payments", {"amount_minor": 2000, "source": "transfer", "reference": "1"}
-    )
-    await cancel("bank")
-    await shop.call(
-        "PUT",
-        f"{bank_order_path}/refund-account",
-        {"account_holder": "Buyer", "iban": "DE02120300000000202051"},
-    )
+    await pay_by_transfer_and_cancel(cluster_shop, links["bank"])
     double.is_down = True
     await cancel("pending")
     await asyncio.to_thread(backups.back_up, cluster, tmp_path)
@@ -180,6 +187,7 @@ async def test_a_restore_accounts_for_money_in_flight(cluster_shop, tmp_path):
     for name in ("partly", "leaving", "pending"):
         await wait_for_refund(name, 1600)
     await shop.poll_until(ledger_agrees_with_provider, "ledger and provider did not agree")
+    await issue_withheld_invoice(cluster_shop, links["open"])
     for name, link in links.items():
         assert {buyer_by_invoice.get(number, name) for number in await cluster_shop.invoices(link)} <= {name}
     assert await cluster_shop.invoices(links["later"])
@@ -187,7 +195,7 @@ async def test_a_restore_accounts_for_money_in_flight(cluster_shop, tmp_path):
     await cluster_shop.apply_to_nodes(cluster.stop, *SERVICES)
     code, report = await cluster_shop.veltrix("restore")
     await cluster_shop.apply_to_nodes(cluster.restart, *SERVICES)
-    assert (code, report["verdict"]) == (0, "PASS"), report
+    assert (code, report["verdict"]) == (0, "PASS"), report["open_items"]
 
 
 async def test_the_first_requests_after_a_start_get_the_current_rules(cluster_shop):
