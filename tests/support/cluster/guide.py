@@ -152,12 +152,12 @@ class Site:
             text=True,
         )
         self.outputs.append(result.stdout + result.stderr)
-        assert result.returncode == 0, "\n".join([commands, result.stdout, result.stderr, *self._journals()])
+        assert result.returncode == 0, "\n".join([commands, result.stdout, result.stderr, *self.journals()])
         return result.stdout
 
-    def _journals(self):
+    def journals(self):
         return [
-            self.machines.run(name, "journalctl -n 15 -u 'veltrix@*' -u veltrix-postgres").stdout
+            self.machines.run(name, "journalctl -n 30 -u 'veltrix*'").stdout
             for name in self.machines.containers
         ]
 

@@ -102,10 +102,7 @@ async def wait_for_alerts(sale, status, subjects):
     try:
         await sale.until(lambda: all(map(has_status, subjects)), f"no mail said {status} for {subjects}")
     except ClientError as error:
-        error.add_note("\n".join(sale.site.mailbox.alerts[-30:]))
-        for name in sale.site.machines.containers:
-            report = await run(sale.site, name, "veltrix cluster may-stop; journalctl -u 'veltrix-*' -n 20")
-            error.add_note(report.stdout)
+        error.add_note("\n".join([*sale.site.mailbox.alerts[-30:], *sale.site.journals()]))
         raise
 
 
@@ -266,7 +263,6 @@ async def swap_in_small_empty_disks(sale):
     await wait_for_alerts(sale, "Problem", subjects)
     assert await site.shell(f"ssh {name} find {directories} -type f") == ""
     assert 'veltrix_storage_free_bytes{directory="etcd"} 5' in await asyncio.to_thread(metrics)
-    # Each process checks on its own schedule, and another one may have sent the alerts.
     await sale.until(
         lambda: 'veltrix_problems{kind="redundancy"} 2' in metrics(), "the metric did not show 2"
     )
