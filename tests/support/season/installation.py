@@ -156,7 +156,8 @@ class Installation(Cluster):
         for event in (row.event for row in tables.events.values()):
             if event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
                 continue
-            yield event.spec.effective_end_ms(), "end of", event.id
+            if not getattr(event.spec, "postponed_ms", None):  # 1.0.0 cannot postpone
+                yield event.spec.ends_ms(), "end of", event.id
             if (remind_ms := event.remind_ms()) and self.clock.now_ms() < event.spec.last_start_ms():
                 yield remind_ms, "reminder of", event.id
 

@@ -17,7 +17,7 @@ from tests.support.season.law import OWED_MAX_S, BrokenLaw
 from tests.support.season.owed import PASS_VISITS
 from tests.support.season.timekeeper import DAY_S, date_of, time_of
 from tests.support.season.world import Event, Sale, StepNotPossible
-from veltrix.events.copies import copy_request_body, moved_body
+from veltrix.events import copies
 
 Step = Callable[..., Awaitable[None]]
 
@@ -181,7 +181,8 @@ async def set_new_date(sale: Sale) -> None:
 async def publish_copy(sale: Sale) -> None:
     """Continue with a copy of the event, whose request is built as in the console."""
     day, sale.slug, sale.orders = _today(sale) + 3, f"{sale.slug}-again", []
-    body = moved_body(copy_request_body(await sale.organizer.get(sale.event.path)), **_times(day))
+    original = await sale.organizer.get(sale.event.path)
+    body = copies.moved_body(copies.copy_request_body(original), **_times(day))
     await publish(sale, day, **body | {"slug": sale.slug})
 
 
