@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Set
 
 from tests.support.season.law import DECIDING, MAILING, PAYING, WORKING, Debt, Work
@@ -91,7 +90,8 @@ def erasure(sale: Sale, order: Order) -> Debt:
 
     async def is_unreadable() -> bool:
         partition = (await engines.ledger.event(sale.event.id)).partition
-        for record in await engines.log.read(partition, 0, sys.maxsize, wait_s=0):
+        for offset in range(*await engines.log.bounds(partition)):
+            (record,) = await engines.log.read(partition, offset, max_records=1, wait_s=0)
             command = decode_command(record.value)
             if command.event == sale.event.id and isinstance(command.body, Register):
                 key = (await engines.vault.keys([command.box.key_id])).get(command.box.key_id)

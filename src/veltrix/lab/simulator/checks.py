@@ -89,6 +89,7 @@ from veltrix.lab.simulator.read_checks import seat_counts, wrong_reads
 from veltrix.ops.audit import audit
 from veltrix.ops.journal_audit import JournalAudit, JournalReport
 from veltrix.ops.vault_audit import VaultAudit
+from veltrix.ports.log import Log, LogRecord
 from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.queries import EventView
 
@@ -199,6 +200,13 @@ async def check_run(
     return [*violations, *await _check_reserved_seats(run), *await _audit(cluster)]
 
 
+async def _all_records(log: Log, partition: int) -> list[LogRecord]:
+    records: list[LogRecord] = []
+    while page := await log.read(partition, len(records), max_records=sys.maxsize, wait_s=0):
+        records += page
+    return records
+
+
 def _confirmed_by_organizer(exchanges: Iterable[Exchange]) -> set[str]:
     """Return the registrations that an organizer asked to confirm, which uses the id instead of a link."""
     paths = (exchange.path for exchange in exchanges if exchange.path.startswith("/v1/registrations/reg_"))
@@ -227,7 +235,7 @@ async def _check_draws(run: FinishedRun, lists: Mapping[str, ClosedEntryList]) -
         closing = next(
             fact for fact in facts if fact.fact.kind is FactKind.DRAW_CLOSED and fact.fact.event == event.id
         )
-        log = await run.cluster.engines.log.read(closing.partition, 0, max_records=sys.maxsize, wait_s=0)
+        log = await _all_records(run.cluster.engines.log, closing.partition)
         secret = (event.draw.secret or "").encode()
         if any(secret in record.value for record in log if record.offset < closing.offset):
             violations.append(f"the secret of {event.id} was in the log before the list was fixed")
@@ -287,7 +295,7 @@ async def _check_courses(run: FinishedRun) -> list[str]:
     ]
     paths = {exchange.path for exchange in run.exchanges}  # the invitees of errands are not recorded
     for records in run.partitions.values():
-        log = await cluster.engines.log.read(records.partition, 0, max_records=sys.maxsize, wait_s=0)
+        log = await _all_records(cluster.engines.log, records.partition)
         commands = {record.offset: decode_command(record.value) for record in log}
         checked = [fact for fact in records.facts if f"/v1/events/{fact.fact.event}/invitations" not in paths]
         violations += check_admission(checked, commands, cluster.invitees)
@@ -321,7 +329,7 @@ def _refunded_after_cancellation(exchanges: Iterable[Exchange], cancelled: Mappi
 async def _money_changes(run: FinishedRun, records: PartitionRecords) -> dict[int, int]:
     """Return by how much each accepted command changes the money of its event, by its offset."""
     accepted = {decision.offset for decision in records.decisions if decision.own_seq is not None}
-    log = await run.cluster.engines.log.read(records.partition, 0, max_records=sys.maxsize, wait_s=0)
+    log = await _all_records(run.cluster.engines.log, records.partition)
     facts = {fact.seq: fact.fact for fact in records.facts}
     result_seqs = {decision.offset: decision.own_seq or 0 for decision in records.decisions}
     amounts, open_refunds = dict[int, int](), set[str]()
@@ -635,7 +643,7 @@ async def _decryptable_people(run: FinishedRun, event: str, partition: int) -> l
     """Return the personal data of an event in the log that can still be decrypted, with its offsets."""
     engines = run.cluster.engines
     people = []
-    for record in await engines.log.read(partition, 0, max_records=sys.maxsize, wait_s=0):
+    for record in await _all_records(engines.log, partition):
         envelope = decode_command(record.value)
         guests = envelope.body.guests if isinstance(envelope.body, Register) else None
         if isinstance(envelope.body, IssueInvoice):

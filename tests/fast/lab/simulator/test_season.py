@@ -25,6 +25,11 @@ def test_a_seed_repeats_its_history():
     assert play(1, [COURSE], tracing=True) == play(1, [COURSE], tracing=True)
 
 
+def test_the_laws_see_a_log_that_exceeds_one_read(monkeypatch):
+    monkeypatch.setattr("veltrix.domain.limits.READ_BATCH_MAX_BYTES", 10_000)
+    assert not play(1, [COURSE], NO_FAULTS).violations
+
+
 def test_work_is_done_on_time_while_the_time_around_it_is_skipped():
     """Nothing waits for these mails, whose times are stored in a notice, a hold, a job and an event."""
     due_s, arrived_s = {}, {}
