@@ -229,12 +229,15 @@ def nginx_configuration(home: Path, port: int, backend: str) -> str:
         shipped, count = re.subn(pattern, replacement, shipped)
         assert count, f"the shipped configuration has no {pattern}"
     files = min(raise_file_limit() or 100_000, 100_000)
+    # The browsers fill one process's limit on open files, and nginx needs two files for each waiting browser.
+    # With only two workers, nginx would come close to their limits, and then close connections.
+    workers = max(4, os.cpu_count() or 1)
     temporary = "".join(
         f"{kind}_temp_path {home}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     )
     user = "" if os.geteuid() else "user root;"  # or else its workers may not use the directory
     return (
-        f"daemon off; {user} pid {home}/pid; error_log stderr; worker_processes auto;\n"
+        f"daemon off; {user} pid {home}/pid; error_log stderr; worker_processes {workers};\n"
         f"events {{ worker_connections {files}; }}\nhttp {{ access_log off; {temporary}\n{shipped}}}\n"
     )
 
