@@ -203,11 +203,7 @@ class Browser:
             response_count = len(responses)
             is_new = connection is None or not connection.is_free
             if connection is None or is_new:
-                self.close()
-                self._connection_count += 1
-                connection = self._connection = await site.network.connect(
-                    self._visitor_number, self._connection_count
-                )
+                connection = await self._reconnect()
             requests = [
                 f"{method} {url} HTTP/1.1\r\n{common_headers}{self._cookie_header(url)}{request_tail}"
                 for url in urls[response_count:]
@@ -222,6 +218,15 @@ class Browser:
                 if connection.has_timed_out or (is_new and len(responses) == response_count):
                     raise
         return responses
+
+    async def _reconnect(self) -> Connection:
+        """Replace the connection without holding two sockets: a crowd has one open file for each browser."""
+        if (previous := self._connection) is not None:
+            self.close()
+            await previous.wait_closed()
+        self._connection_count += 1
+        self._connection = await self._site.network.connect(self._visitor_number, self._connection_count)
+        return self._connection
 
     def _cookie_header(self, url: str) -> str:
         if not self._cookies:

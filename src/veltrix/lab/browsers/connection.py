@@ -111,6 +111,12 @@ class Connection(asyncio.Protocol):
                 raw.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
             self._transport.abort()
 
+    async def wait_closed(self) -> None:
+        """Wait until the event loop has released the socket, which `close` only schedules."""
+        while self._transport is not None:
+            self._waiter = asyncio.get_running_loop().create_future()
+            await self._waiter
+
     def _wait_for_data(self) -> asyncio.Future[None]:
         if not self.is_open:
             raise ConnectionLost(self._close_reason)
