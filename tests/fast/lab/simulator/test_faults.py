@@ -191,7 +191,7 @@ def test_a_run_does_not_wait_for_a_reminder_of_a_later_day(due_hours, is_awaited
 
 SWEEPS = (
     # share of fault kinds, seconds between faults, share of organizers, seeds that reach rare cases
-    (1.0, 0.4, 0.1, (37, 6, 15, 38, 26, 34, 40, 100)),
+    (1.0, 0.4, 0.1, (37, 6, 15, 38, 26, 34, 40, 100, 13)),
     (0.3, 2.0, 0.3, (2,)),
 )
 """The settings of two sweeps. A sweep runs many seeds with the same settings."""
