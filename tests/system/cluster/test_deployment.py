@@ -85,8 +85,11 @@ async def deploy(site):
 
 
 async def assert_second_run_changes_nothing(site):
+    """The primary is not the host that prepared the cluster."""
+    await site.shell(f"ssh {NAMES[0]} veltrix-host step hand_over_primary")
     process_ids = await site.shell(PROCESS_IDS)
-    assert re.findall(r"changed=\d+", await site.shell("veltrix cluster deploy 2>&1")) == ["changed=0"] * 3
+    output = await site.shell("veltrix cluster deploy 2>&1")
+    assert re.findall(r"changed=\d+", output) == ["changed=0"] * 3, output
     assert await site.shell(PROCESS_IDS) == process_ids
 
 

@@ -3,6 +3,7 @@
 - ansible.builtin.import_playbook: first-start.yml
 
 # Patroni needs its new user, and must accept certificates before the databases get new passwords.
+# The first host keeps the checksums of the steps for the whole cluster, whichever host is the primary.
 - name: Apply the changes that need no restart
   hosts: primary:standbys
   tasks:
@@ -11,6 +12,7 @@
       register: result
       changed_when: "'changed: ' in result.stdout"
       run_once: true
+      delegate_to: "{{ groups.all | first }}"
 
     # The primary comes first, because the standbys reconnect to it.
     - name: Reload Patroni
@@ -24,6 +26,7 @@
       register: result
       changed_when: "'changed: ' in result.stdout"
       run_once: true
+      delegate_to: "{{ groups.all | first }}"
 
     - name: Start services that have failed
       ansible.builtin.command: veltrix-host step start_failed_services
