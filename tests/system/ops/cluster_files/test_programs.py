@@ -1,14 +1,21 @@
 """Tests that HAProxy, pgBackRest, the monitoring and Bash accept the files for a cluster's hosts.
 
-The files are only validated here. test_deployment.py runs a cluster with them.
+test_deployment.py runs a cluster with the files.
 """
 
+import asyncio
+import re
+import socket
 import subprocess
 
+import httpx
 import pytest
+from starlette.responses import Response
 
+from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.guide import write_inputs
 from tests.support.programs import program
+from tests.support.serving import served_app
 from veltrix.ops.cluster_files.hosts import open_credentials, write_archives
 from veltrix.ops.cluster_files.inputs import read_inputs
 from veltrix.ops.cluster_files.public_certificate import create_acme_account
@@ -45,6 +52,45 @@ def test_load_balancer_and_scripts_are_valid(root):
     for script in (root / "usr/local/sbin/veltrix-host", *(root / "usr/local/lib/veltrix").iterdir()):
         run("bash", "-n", script)
     run("sh", "-n", root / "etc/veltrix/etcd-users.sh")
+
+
+async def test_request_survives_a_stopped_process_behind_another_hosts_load_balancer(root):
+    """One HAProxy plays both hosts. No health check has noticed the stopped process yet."""
+    file = root / "etc/haproxy/haproxy.cfg"
+    async with served_app(Response("served")) as url:
+        with (
+            socket.create_server(("127.0.0.1", 0)) as public,
+            socket.create_server(("127.0.0.1", 0)) as internal,
+        ):
+            for pattern, replacement in {
+                r"    (user|group|default-server|server 127.0.0.3|bind :::443|http-request redirect) .*": "",
+                r"(?s)listen metrics.*": "",
+                "/etc/veltrix": f"{root}/etc/veltrix",
+                "bind :::80 v4v6": f"bind fd@{public.fileno()}",
+                "bind :8443": f"bind fd@{internal.fileno()}",
+                "127.0.0.2:8443": f"127.0.0.1:{internal.getsockname()[1]}",
+                "registration 127.0.0.1:8080": "registration unix@stopped",
+                "127.0.0.1:8080": url.removeprefix("http://"),
+            }.items():
+                file.write_text(re.sub(pattern, replacement, file.read_text()))
+            descriptors = [public.fileno(), internal.fileno()]
+            address = f"http://127.0.0.1:{public.getsockname()[1]}"
+            process = await asyncio.create_subprocess_exec(
+                program("haproxy"), "-f", file, pass_fds=descriptors, cwd=root
+            )
+            try:
+                async with httpx.AsyncClient(base_url=address, timeout=HANG_TIMEOUT_S) as client:
+                    assets = [await client.get("/assets/kit.css") for _ in range(10)]
+                    orders = [await client.post("/line/event") for _ in range(10)]
+            finally:
+                process.terminate()
+                await process.wait()
+    assert {response.status_code for response in assets} == {200}
+    # Only the browser may repeat a POST.
+    assert {(order.status_code, "veltrix-waiting" in order.headers) for order in orders} == {
+        (200, False),
+        (503, True),
+    }
 
 
 def test_backups_are_encrypted_and_expire(root):
