@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from operator import attrgetter
-from typing import Any, Final, cast
+from typing import Any, Final, cast, get_type_hints
 
 import msgspec
 
@@ -37,7 +37,7 @@ from veltrix.domain.commands import (
     RecordPayment,
     Register,
 )
-from veltrix.domain.events.event import Change, DrawProgress, Event, EventSpec, Moves
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.facts import Fact, FactKind, NumberedFact, Skipped
 from veltrix.domain.identifiers import COMMAND
 from veltrix.domain.orders.registration import Registration
@@ -54,6 +54,15 @@ PENDING_DRAW: Final = '"draw_pending":true'
 _INT64_MAX_DIGITS: Final = 19
 _OPTIONAL_ID_FIELDS: Final = ("order", "payer", "payment")
 _COMMANDS_WITH_SPEC: Final = (CreateEvent, ChangeEvent)
+_EVENT_COLUMNS: Final = frozenset(
+    ("id", "organizer", "spec", "hash_key", "created_ms", "changed_ms", "status", "version", "reminded_ms")
+)
+_EVENT_STATE: Final = [
+    (field.name, get_type_hints(Event)[field.name], field.default)
+    for field in dataclasses.fields(Event)
+    if field.name not in _EVENT_COLUMNS
+]
+"""The name, type and default of each field of an event that has no column in the ledger."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _TYPE_OF: Final = {kind: f"veltrix.{kind}.v{FACT_VERSION}" for kind in FactKind}
 _KIND_OF_TYPE: Final = {written: kind for kind, written in _TYPE_OF.items()}
@@ -118,12 +127,6 @@ class _FactData(msgspec.Struct, omit_defaults=True):
     entries: tuple[Entry, ...] = ()
     restored_ms: int | None = None
     device: str | None = None
-
-
-class _EventState(msgspec.Struct):
-    draw_progress: DrawProgress | None = None
-    changes: tuple[Change, ...] = ()
-    moves: Moves = Moves()
 
 
 class _CloudEvent(msgspec.Struct, omit_defaults=True):
@@ -262,7 +265,9 @@ _BACKSLASH: Final = ord("\\")
 _has_nul = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000").search
 _fact_decoder = msgspec.json.Decoder(_CloudEvent)
 _spec_decoder = msgspec.json.Decoder(EventSpec)
-_event_state_decoder = msgspec.json.Decoder(_EventState)
+_event_state_decoder = msgspec.json.Decoder(
+    msgspec.defstruct("_EventState", _EVENT_STATE, rename={"draw": "draw_progress"})
+)
 
 
 def encode_command(envelope: Envelope) -> bytes:
@@ -512,21 +517,23 @@ def decode_spec(value: bytes | str) -> EventSpec:
 def encode_stored_spec(event: Event) -> bytes:
     """Encode the value of the ledger's `spec` column.
 
-    The value also includes the draw's state, announced changes and reschedulings. They cannot have their own
-    columns, because processes of earlier releases write the same PostgreSQL row type.
+    The value also includes each field of the event that has no column, unless it has its default. New fields
+    cannot have columns, because processes of earlier releases write the same PostgreSQL row type.
     """
     encoded = encode_spec(event.spec)
-    state: dict[str, object] = {"changes": without_added_defaults(event.changes)} if event.changes else {}
-    if event.moves != Moves():
-        state["moves"] = without_added_defaults(event.moves)
+    state = {
+        name: without_added_defaults(value)
+        for name, _, default in _EVENT_STATE
+        if name != "draw" and (value := getattr(event, name)) != default
+    }
     if event.spec.draw is not None:
         state |= {"draw_progress": event.draw, "draw_pending": event.has_pending_draw}
     return encoded[:-1] + b"," + _encoder.encode(state)[1:] if state else encoded
 
 
-def decode_stored_spec(value: bytes) -> tuple[EventSpec, DrawProgress | None, tuple[Change, ...], Moves]:
-    state = _event_state_decoder.decode(value)
-    return decode_spec(value), state.draw_progress, state.changes, state.moves
+def decode_stored_spec(value: bytes) -> dict[str, Any]:
+    """Decode the ledger's `spec` column into keyword arguments of `Event`."""
+    return {"spec": decode_spec(value), **msgspec.structs.asdict(_event_state_decoder.decode(value))}
 
 
 @lru_cache(maxsize=1024)

@@ -82,20 +82,16 @@ def event_row(event: Event) -> tuple[Any, ...]:
 
 def event_of(row: Sequence[Any]) -> Event:
     """Decode an event from a row of `EVENT_COLUMNS`."""
-    spec, draw, changes, moves = decode_stored_spec(row[10])
     return Event(
         id=row[0],
         organizer=row[2],
-        spec=spec,
         hash_key=row[6],
         created_ms=row[7],
         changed_ms=row[8],
         status=EventStatus(row[4]),
         version=row[5],
         reminded_ms=row[13],
-        draw=draw,
-        changes=changes,
-        moves=moves,
+        **decode_stored_spec(row[10]),
     )
 
 
