@@ -2,7 +2,8 @@
 event.
 
 A lock is a record with a lease that its holder renews. If the holder's process dies, the lease expires and
-the next waiter takes over.
+the next waiter takes over. The clock may have been set back since the expiry was stored, so holder and waiter
+also measure the lease on their monotonic clocks.
 """
 
 from __future__ import annotations
@@ -24,6 +25,8 @@ from veltrix.records.store import Record, RecordStore
 _log = get_logger("registration")
 _POLL_INTERVAL_S: Final = 0.1
 _LEASE_MS: Final = round(limits.JOB_LEASE_S * 1000)
+_RELEASED_MS: Final = 1
+"""The expiry of a released lock, which is past on every clock. 0 would mean never."""
 
 
 class HeldLock:
@@ -67,9 +70,12 @@ class Locks:
 
     async def _acquire(self, organizer: str, name: str) -> Record[bytes]:
         """Poll until the lock is free, and return its record."""
+        last_seen, abandoned_s = None, 0.0
         while True:
             now_ms = self._clock.now_ms()
             existing = await self._records.get(organizer, name)
+            if existing != last_seen:
+                last_seen, abandoned_s = existing, self._clock.monotonic_s() + limits.JOB_LEASE_S
             if existing is None:
                 # The time is the version, so the holder of an earlier, deleted record cannot renew this one.
                 record = self._records.new(
@@ -77,7 +83,7 @@ class Locks:
                 )
                 if all(await self._records.add(record)):
                     return record
-            elif existing.document.expires_ms <= now_ms:
+            elif existing.document.expires_ms <= now_ms or abandoned_s <= self._clock.monotonic_s():
                 acquired = await self._records.change(existing, b"", expires_ms=now_ms + _LEASE_MS)
                 if acquired is not None:
                     return acquired
@@ -86,20 +92,21 @@ class Locks:
 
     async def _renew_lease(self, record: Record[bytes], lock: HeldLock, released: asyncio.Event) -> None:
         """Renew the lease until `released` is set, then release the lock."""
+        renewed_s = self._clock.monotonic_s()
         while not lock.lost:
             with suppress(TimeoutError):
                 async with asyncio.timeout(limits.JOB_RENEW_S):
                     await released.wait()
-            now_ms = self._clock.now_ms()
+            now_ms, now_s = self._clock.now_ms(), self._clock.monotonic_s()
+            expires_ms = _RELEASED_MS if released.is_set() else now_ms + _LEASE_MS
             try:
-                lease_ms = 0 if released.is_set() else _LEASE_MS
-                renewed = await self._records.change(record, b"", expires_ms=now_ms + lease_ms)
+                renewed = await self._records.change(record, b"", expires_ms=expires_ms)
             except PortError as error:
                 _log.warning("turn_not_renewed", turn=record.id, error=str(error))
-                # Give the lock up once less than half of the lease is left.
-                lock.lost = released.is_set() or now_ms + _LEASE_MS // 2 >= record.document.expires_ms
+                left_ms = min(record.document.expires_ms - now_ms, _LEASE_MS - (now_s - renewed_s) * 1000)
+                lock.lost = released.is_set() or left_ms <= _LEASE_MS // 2
                 continue
-            if released.is_set():
+            if expires_ms == _RELEASED_MS:
                 return
             lock.lost = renewed is None
-            record = renewed or record
+            record, renewed_s = renewed or record, now_s
