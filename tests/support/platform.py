@@ -11,7 +11,7 @@ import asyncio
 import itertools
 import json
 from collections import Counter
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import date, datetime
@@ -21,6 +21,7 @@ from zoneinfo import ZoneInfo
 import httpx
 
 from tests.support.clock import is_virtual_time, wall_clock, within
+from tests.support.storage import serializing
 from veltrix.adapters.memory import (
     MemoryAccess,
     MemoryBeacon,
@@ -49,7 +50,7 @@ from veltrix.notification.mail.composition import SenderIdentity
 from veltrix.notification.mail.previews import TemplatePreviews
 from veltrix.observability.metrics import NullMetrics
 from veltrix.observability.tracing import OFF
-from veltrix.ports.access import Scope
+from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.log import Appended, LogRecord, Record
 from veltrix.ports.notification.accounts import InboxPage, InboxPosition
 from veltrix.ports.notification.channel import Attempt, SendOutcome, UrlRejection, UrlRejectionReason
@@ -171,11 +172,12 @@ class Platform:
         **changes: Any,
     ) -> None:
         clock = changes.pop("clock", None)
+        losses = changes.pop("losses", None)
         cluster = changes.pop("cluster", None) or MemoryCluster()
         self.clock = clock or SystemClock()
         self.entropy = changes.pop("entropy", None) or SystemEntropy()
         self.log: Any = changes.pop("log", None) or FastPollingLog(partitions, clock=self.clock)
-        self.ledger: Any = changes.pop("ledger", None) or MemoryLedger(clock=clock)
+        self.ledger: Any = changes.pop("ledger", None) or serializing(MemoryLedger(clock=clock), losses)
         self.vault: Any = changes.pop("vault", None) or MemoryVault()
         self.feed = MemoryFeed()
         self.replies: Any = changes.pop("replies", None) or MemoryReplies()
@@ -255,6 +257,10 @@ class Platform:
         key, text = new_api_key(organizer, [Scope(scope) for scope in scopes], self.entropy, self.clock)
         await self.access.add(key)
         return text
+
+    def add_member_key(self, key: ApiKey, events: Iterable[str]) -> None:
+        """Accept a key that is limited to events, like a member's. No store keeps such a limit."""
+        self.access._keys[key.id] = replace(key, events=frozenset(events))
 
     async def start_processing(self) -> None:
         """Start the processing service, which decides commands."""

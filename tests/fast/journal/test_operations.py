@@ -5,8 +5,6 @@ has two rows. Some tests also run under version 10 of the business rules, which 
 data is converted.
 """
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.payments.transfers import TRANSFER_PAYMENT
@@ -163,7 +161,7 @@ async def test_a_key_sees_only_its_organizer_and_events():
     async with running_platform() as platform:
         visible, hidden = await register_and_pay(platform, 2500), await register_and_pay(platform, 2500)
         key, key_secret = new_api_key("acme", [Scope.READ], platform.entropy, platform.clock)
-        await platform.access.add(replace(key, events=frozenset({visible["event"]})))
+        platform.add_member_key(key, {visible["event"]})
         single_event_client = platform.client(key_secret)
         other_organizer = platform.client(await platform.new_key("read", organizer="other"))
         assert {row["order"] for row in await get_items(single_event_client)} == {visible["order"]}

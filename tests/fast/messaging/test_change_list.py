@@ -6,7 +6,6 @@ client that follows the list's cursor. `test_change_webhooks.py` compares the li
 """
 
 import asyncio
-from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
@@ -96,7 +95,7 @@ async def test_a_key_sees_only_the_changes_of_its_events():
         events = [await platform.open_event() for _ in range(2)]
         await sell_while_reading(platform, reader, events, range(2))
         key, key_secret = new_api_key("acme", [Scope.READ], platform.entropy, platform.clock)
-        await platform.access.add(replace(key, events=frozenset(events[:1])))
+        platform.add_member_key(key, events[:1])
         visible = await ChangeReader().catch_up(platform.client(key_secret))
         assert [change["data"]["event"] for change in visible] == events[:1] * 4
         stranger = platform.client(await platform.new_key("read", organizer="other"))

@@ -21,6 +21,7 @@ from tests.support.money_stories.transport import Response, Transport
 from tests.support.notification.harness import NoPoster
 from tests.support.order_rows import platform_row_differences
 from tests.support.platform import Platform, fast_settings
+from tests.support.storage import reloading_decider
 from veltrix.adapters.memory import MemoryFeed, MemoryLog, MemoryMailbox
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
@@ -108,6 +109,7 @@ class InProcessTransport:
         self._platform = platform = Platform(
             fast_settings(base_url=BASE_URL),
             clock=clock,
+            losses=loop.defects,
             entropy=SeededEntropy(seed),
             log=MemoryLog(PARTITIONS, clock=clock),
             payment_providers={double.name: provider},
@@ -253,6 +255,7 @@ class InProcessTransport:
 def run_in_process(seed: int, play: Callable[[Transport], Awaitable[T]], fault: Fault | None = None) -> T:
     """Run `play` against a new platform."""
     loop = SimulatedLoop(Random(seed))
+    loop.environment.append(lambda: reloading_decider(seed))
 
     async def main() -> T:
         transport = InProcessTransport(loop, seed, fault)

@@ -17,6 +17,7 @@ from typing import Any
 from tests.support.clock import within
 from tests.support.domain.partition import Partition
 from tests.support.manual_clock import ManualClock
+from tests.support.storage import serializing
 from veltrix.adapters.memory import (
     MemoryCluster,
     MemoryCoordinator,
@@ -108,6 +109,7 @@ class FlakyLedger(MemoryLedger):
 
     def __init__(self, clock: ManualClock) -> None:
         super().__init__(clock=clock)
+        serializing(self)
         self.script: deque[tuple[str, Exception] | None] = deque()
         self.refuse: Callable[[Changes], Exception | None] = lambda _: None
         self.tries: list[tuple[int, int]] = []

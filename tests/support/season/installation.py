@@ -13,6 +13,7 @@ from email.parser import BytesHeaderParser
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
+from tests.support.storage import reloading_decider, serializing
 from veltrix.commands.settings import Settings
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
@@ -93,7 +94,9 @@ class Installation(Cluster):
         self.loop.environment += [
             lambda: patch.dict(_DECODERS, {b"text/html; charset=utf-8": len}),
             lambda: patch.multiple(limits, **_WEEKLY_REFRESHES),
+            lambda: reloading_decider(seed),
         ]
+        serializing(self.engines.ledger, self.defects)
         self.shop, self.wallet = Shop(self), Wallet()
         self.console = ConsolePorts(self.shop.members)  # only then are the tasks reviewed after a restart
         provider = self.shop.providers["stripe"]

@@ -159,6 +159,7 @@ async def _take_place(sale: Sale) -> None:
 async def concert(sale: Sale, day: int, *, is_cancelled: bool = False) -> None:
     await play_step(sale, publish, day)
     await _play_until(sale, _today(sale) + 5, CONCERT_SALES)
+    await play_step(sale, ticket_steps.change_vat)
     await _play_until(sale, day - 4, CONCERT_CHANGES)
     if is_cancelled:
         await _play_at(sale, step_time(sale.event.day - 3), ticket_steps.cancel_event)

@@ -214,6 +214,13 @@ async def change_venue(sale: Sale) -> None:
     )
 
 
+async def change_vat(sale: Sale) -> None:
+    """Lower the rate for later sales."""
+    categories = (await sale.organizer.get(sale.event.path))["categories"]
+    body = {"categories": [category | {"tax_percent": 7} for category in categories], "keep_sold_vat": True}
+    await sale.organizer.request("PATCH", sale.event.path, body)
+
+
 async def send_message(sale: Sale) -> None:
     sale.choose(sale.orders)
     texts = {"en": {"subject": "How to find us", "text": "Take the ferry."}}

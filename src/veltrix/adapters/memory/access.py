@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from veltrix.ports.access import ApiKey
 from veltrix.ports.errors import Rejected, Unavailable
 
@@ -17,7 +19,7 @@ class MemoryAccess:
         self._check_open()
         if key.id in self._keys:
             raise Rejected(f"key {key.id} exists already")
-        self._keys[key.id] = key
+        self._keys[key.id] = replace(key, events=frozenset())  # as in the databases
 
     async def find(self, key_id: str) -> ApiKey | None:
         self._check_open()

@@ -17,7 +17,7 @@ _SAVE: Final = """
 INSERT INTO registration.members (id, organizer, role, created_ms, address, sealed, events)
 VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (id) DO UPDATE SET
     organizer = excluded.organizer, role = excluded.role, address = excluded.address,
-    sealed = excluded.sealed, events = excluded.events
+    sealed = excluded.sealed, events = excluded.events, created_ms = excluded.created_ms
 """
 _SIGN_IN: Final = "SELECT token, member, expires_ms FROM registration.sign_ins"
 _ADD_SIGN_IN: Final = "INSERT INTO registration.sign_ins (token, member, expires_ms) VALUES ($1, $2, $3)"

@@ -14,7 +14,6 @@ import hashlib
 import importlib
 import re
 from contextlib import suppress
-from dataclasses import replace
 from email import message_from_bytes, policy
 from pathlib import Path
 
@@ -500,7 +499,7 @@ async def test_erasure_skips_and_counts_dates_that_the_caller_cannot_access():
         _, course = await create_course_series(platform)
         await successful_json(book_dates(platform, booking_body(course, "Zenobia", payment="at_door")))
         key, secret = new_api_key("acme", [Scope.READ, Scope.WRITE], platform.entropy, platform.clock)
-        await platform.access.add(replace(key, events=tuple(course[:2])))
+        platform.add_member_key(key, course[:2])
         path = f"/v1/events/{course[0]}/erasures"
         erased = await successful_json(platform.client(secret).post(path, json={"email": EMAIL}))
         assert (erased["other_events"], erased["inaccessible_events"]) == ([course[1]], len(course) - 2)

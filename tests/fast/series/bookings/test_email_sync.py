@@ -6,7 +6,6 @@ document that a link can see.
 """
 
 import json
-from dataclasses import replace
 
 import pytest
 
@@ -186,9 +185,7 @@ async def test_restricted_api_key_corrects_only_its_own_events():
     async with running_platform() as platform:
         created, ids = await book_priced_dates(platform)
         key, secret = new_api_key("acme", [Scope.WRITE], platform.entropy, platform.clock)
-        await platform.access.add(
-            replace(key, events=frozenset(date["event"] for date in created["dates"][:2]))
-        )
+        platform.add_member_key(key, [date["event"] for date in created["dates"][:2]])
         link = await correct_email(platform, ids[0], platform.client(secret))
         assert await addresses(platform, ids) == [CORRECT_EMAIL, CORRECT_EMAIL, "ada@example.org"]
         assert await reachable_ids(platform, link) == ids[:2]

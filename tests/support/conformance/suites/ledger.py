@@ -69,15 +69,7 @@ from veltrix.domain.commands import (
     VerifyEntry,
 )
 from veltrix.domain.decider import NEWEST_RULES
-from veltrix.domain.events.event import (
-    Holds,
-    OnlinePayment,
-    PaymentTerms,
-    PoolSpec,
-    UnpaidLimit,
-    VatHistory,
-    Waitlist,
-)
+from veltrix.domain.events.event import Holds, OnlinePayment, PaymentTerms, PoolSpec, UnpaidLimit, Waitlist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
@@ -1172,13 +1164,3 @@ async def test_ledger_rebound_to_a_new_log_continues_at_its_first_offset(
     assert (
         await ledger.adapter.take_over(0, Term(epoch=2, revision=4), "me", new_log)
     ).next_offset == after.next_offset
-
-
-async def test_vat_history_is_stored(ledger: AdapterUnderTest[LedgerAdapter]):
-    owner = await new_partition_owner(ledger.adapter)
-    changes = await owner.prepare(owner.envelope(CreateEvent(event_spec(), "key_hash")))
-    (row,) = changes.events
-    row.event = replace(row.event, vat=VatHistory(row.event.spec.categories, ("std",), 5, True))
-    await ledger.adapter.commit(changes)
-    loaded = await ledger.adapter.load(0, RequiredKeys(events={row.event.id}))
-    assert loaded.events[row.event.id].event == row.event

@@ -1,0 +1,3 @@
+"""Every field of every stored type is read back, from the adapters that need no server."""
+
+from tests.support.conformance.suites.stored_fields import *  # noqa: F403 - pytest collects the tests from here
