@@ -100,6 +100,7 @@ UNDECIDED_SHARE_REGISTRATIONS: Final = 0.8  # new orders stop here, which leaves
 APPEND_BATCH_MAX: Final = 2_000
 READ_BATCH_MAX: Final = 400
 READ_BATCH_MAX_BYTES: Final = 4 * 1024 * 1024
+REPLAY_DIFFERENCES_MAX: Final = 10  # after so many others, a replay no longer looks for lost VAT histories
 TURN_BATCH: Final = 32  # a smaller batch waits for the process's other partitions
 TURN_WAIT_S: Final = 0.1  # the longest wait of a small batch
 READ_WAIT_S: Final = 1.0
@@ -480,6 +481,8 @@ INVOICES_BY_BUYER_MAX: Final = 10  # documents per order; then only the organize
 REQUESTED_INVOICES_MAX: Final = 100  # documents per order; then only automatic corrections are issued
 TAX_PARTS_MAX: Final = 5
 KEPT_VAT_VERSIONS_MAX: Final = 200  # earlier versions of an event's ticket types whose sales keep their VAT
+VAT_REPAIR_SHOWN_MS: Final = 45 * 86_400_000  # a task reports repaired VAT until that month is probably filed
+WRONG_INVOICES_CHECKED: Final = 25  # in each listing of tasks, in case they were replaced one by one
 INVOICE_ADDRESS_ABOVE_MINOR: Final = {"EUR": 25_000, "GBP": 25_000, "CHF": 40_000}
 """The highest invoice total that needs no buyer address under German, British and Swiss law."""
 INVOICE_LINE_MAX_CHARS: Final = 200
@@ -511,7 +514,7 @@ SEARCHED_EVENTS_MAX: Final = 8
 WITHDRAWAL_TOLERANCE_MS: Final = 10_000
 """A change that ends a sale this soon ends it at once, because the sender's clock may be ahead."""
 BASE_RULES: Final = 11  # the first version that domain/rules decides; earlier ones are in its legacy
-NEWEST_RULES: Final = 14  # repeats decider.py, so that settings need not import the rules
+NEWEST_RULES: Final = 15  # repeats decider.py, so that settings need not import the rules
 SEARCH_TEXT_MAX_CHARS: Final = 200
 MANUAL_SEARCH_WORDS_MAX: Final = 8
 MANUAL_SEARCH_HITS_MAX: Final = 12

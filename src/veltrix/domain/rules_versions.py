@@ -41,6 +41,7 @@ from veltrix.domain.commands import (
     RecordRefund,
     Register,
     RemoveAttendee,
+    RestoreVat,
     ReturnMoney,
     ReversePayment,
     SettleAccount,
@@ -90,6 +91,7 @@ class Since:
     REBOOKING_KEEPS_HOLDERS: Final = 14  # a transferred seat of a group ticket stays transferred
     COMPARED_DATA: Final = 14  # a change of personal data says whether the person would notice it
     NOTE_CHANGES: Final = 14
+    STORED_VAT: Final = 15  # no process loses an event's VAT history
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
@@ -98,6 +100,7 @@ NEW_COMMANDS: Final[dict[type[Command], int]] = {
     ChangeSeats: 12,
     ConfirmPublication: 12,
     RecordDispute: Since.DISPUTES,
+    RestoreVat: Since.STORED_VAT,
 }
 """The first version of each command that the base version lacks."""
 
@@ -110,7 +113,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     IssueInvoice: {"others_paid_by_ticket": 14},
     ChangeAnswers: {"difference": Since.COMPARED_DATA},
     RemoveAttendee: {"withdraws_consent": 14},
-    SettleAccount: {"test_payment": 13},
+    SettleAccount: {"test_payment": 13, "rates": Since.STORED_VAT},
     ReversePayment: {"device": 12},
     RecordRefund: {"device": 12, "only_seats": 12},
     BeginRefund: {"external": 12},
@@ -189,6 +192,7 @@ class Fix(Enum):
     REFUNDS_STAY_LAPSED = 14, "lapsed refunds that stay lapsed when an event moves"
     MESSAGES_FOLLOW_EVENT = 14, "scheduled messages that move with their event"
     OCCURRENCE_SPANS_SLOTS = 14, "dates of a series that start with their first slot"
+    VAT_KEEPS_SPLIT = 15, "VAT corrections that keep the split of earlier sales"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

@@ -36,6 +36,7 @@ from veltrix.domain.commands import (
     LeaveOccurrence,
     RecordPayment,
     Register,
+    RestoreVat,
 )
 from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.facts import Fact, FactKind, NumberedFact, Skipped
@@ -63,6 +64,7 @@ _EVENT_STATE: Final = [
     if field.name not in _EVENT_COLUMNS
 ]
 """The name, type and default of each field of an event that has no column in the ledger."""
+_COMMANDS_WITH_TICKET_TYPES: Final = (*_COMMANDS_WITH_SPEC, RestoreVat)
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _TYPE_OF: Final = {kind: f"veltrix.{kind}.v{FACT_VERSION}" for kind in FactKind}
 _KIND_OF_TYPE: Final = {written: kind for kind, written in _TYPE_OF.items()}
@@ -284,7 +286,7 @@ def encode_command(envelope: Envelope) -> bytes:
             envelope.stamp_ms,
             envelope.fingerprint,
             envelope.holder,
-            without_added_defaults(body) if isinstance(body, _COMMANDS_WITH_SPEC) else body,
+            without_added_defaults(body) if isinstance(body, _COMMANDS_WITH_TICKET_TYPES) else body,
             msgspec.UNSET if envelope.version is None else envelope.version,
             msgspec.UNSET if envelope.seat is None else envelope.seat,
         )

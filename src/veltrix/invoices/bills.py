@@ -11,6 +11,7 @@ transferred ticket's invoice line to the recipient's registration. Their invoice
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -144,6 +145,11 @@ class Bill:
                 return False
         return self._differs(self._charges)
 
+    def has_wrong_vat(self) -> bool:
+        """Return whether the open invoices have the charged amounts, but at other rates."""
+        all_types = {line.category for line in self.lines}
+        return not self._differs(self._charges) and self._differs(self._charges, all_types)
+
     def is_only_rebooked(self) -> bool:
         """Return whether the amounts are as invoiced, so that at most their occurrences have changed."""
         charged, invoiced = (
@@ -263,8 +269,11 @@ class Bill:
             elsewhere=tuple(sorted(bills_legacy.corrected_tickets(self.parts))) or UNSET,
         )
 
-    def _differs(self, charged: InvoiceCharges) -> bool:
-        """Return whether the open invoices have other amounts, or one is wrongly marked as paid."""
+    def _differs(self, charged: InvoiceCharges, types_by_rate: Collection[str] = ()) -> bool:
+        """Return whether the open invoices have other amounts, or one is wrongly marked as paid.
+
+        VAT rates count for the corrected ticket types, and for `types_by_rate`.
+        """
         event_by_ticket = {
             number: part.cached_event.event.id
             for part in reversed(self.all_parts)
@@ -275,7 +284,7 @@ class Bill:
             for part in self.all_parts
             for key in corrected_types(part.cached_event.event, part.registration)
         }
-        amounts = partial(amounts_of, events=event_by_ticket, by_rate=by_rate)
+        amounts = partial(amounts_of, events=event_by_ticket, by_rate=by_rate.union(types_by_rate))
         if amounts(self.invoiced_lines) != amounts(charged.lines):
             return True
         spans_registrations = bool(self._other_charges.lines) and not self._split_off_tickets

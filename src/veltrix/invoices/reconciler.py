@@ -22,6 +22,7 @@ from msgspec import UNSET
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import INVOICE_ISSUED, NumberedFact
 from veltrix.domain.money.invoicing import invoice_payload, is_rebooked, transferred_ticket_numbers
 from veltrix.domain.orders.registration import Registration
@@ -50,6 +51,8 @@ class InvoiceCheck(msgspec.Struct):
     order: str
     registration: str
     changed_ms: int
+    corrects_vat: bool = False
+    """Whether an invoice is also replaced if only its VAT rates are wrong."""
 
 
 class InvoiceReconciler:
@@ -79,16 +82,19 @@ class InvoiceReconciler:
         if not _needs_work(bill):
             return
         now_ms = self._ports.clock.now_ms()
-        event = bill.cached_event.event
         # A booking's registrations change one by one. Each change postpones the check, so that cancelling
         # three occurrences yields one correction. A move to another occurrence at the same price does not
         # wait.
         is_debounced = bill.documents and bill.parts.is_booking and not bill.is_only_rebooked()
         due_ms = now_ms + (round(limits.INVOICE_DEBOUNCE_S * 1000) if is_debounced else 0)
-        check = InvoiceCheck(order, bill.registration.id, now_ms)
-        check_id = f"{bill.registration.id}/{order}"
+        await self.schedule(
+            bill.cached_event.event, InvoiceCheck(order, bill.registration.id, now_ms), due_ms
+        )
+
+    async def schedule(self, event: Event, check: InvoiceCheck, due_ms: int) -> None:
+        check_id = f"{check.registration}/{check.order}"
         await self._checks.update(
-            event.organizer, check_id, lambda _: check, now_ms, event=event.id, due_ms=due_ms
+            event.organizer, check_id, lambda _: check, check.changed_ms, event=event.id, due_ms=due_ms
         )
         self.work.wake()
 
@@ -140,10 +146,11 @@ class InvoiceReconciler:
         Raises `Problem` if the command's outcome does not arrive in time.
         """
         bill = await self._load(check)
-        if bill is None or not _needs_work(bill):
+        corrects_vat = check.corrects_vat and bill is not None and bill.has_wrong_vat()
+        if bill is None or not (corrects_vat or _needs_work(bill)):
             return True
         invoice_request = bill.registration.invoice_wish
-        if bill.is_outdated():
+        if corrects_vat or bill.is_outdated():
             last_document = bill.documents[-1]
             command = bill.command(
                 last_document.prefix,

@@ -38,6 +38,7 @@ class WorkKind(StrEnum):
     INVOICE = "invoice"
     CANCELLED_EVENT = "cancelled_event"
     VAT_CORRECTION = "vat_correction"
+    VAT_REPAIR = "vat_repair"
     INVOICE_DELETION = "invoice_deletion"
     INVITATION = "invitation"
     BOUNCES = "bounces"
@@ -61,6 +62,7 @@ DOCUMENT_KINDS: Final = {
     WorkKind.INVOICE: "invoice_check",
     WorkKind.CANCELLED_EVENT: "event_settlement",
     WorkKind.VAT_CORRECTION: "vat_correction",
+    WorkKind.VAT_REPAIR: "vat_repair",
     WorkKind.INVOICE_DELETION: "invoice_key",
     WorkKind.INVITATION: "invitation-review",
     WorkKind.BOUNCES: "bounce_inbox",

@@ -14,19 +14,17 @@ from dataclasses import asdict, dataclass, field
 from typing import Any, Final, Protocol
 
 from veltrix.adapters.memory import MemoryLedger
-from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import first_offset
-from veltrix.encoding.wire import WireError
-from veltrix.ops.checkpoint import AUDIT_TERM, bind_partition, rebuild_checkpoint
+from veltrix.encoding.wire import WireError, encode_stored_spec
+from veltrix.ops.checkpoint import bind_partition, rebuild_checkpoint
 from veltrix.ops.draw_audit import DrawAudit
 from veltrix.ops.journal_audit import JournalReport
+from veltrix.ops.replay import VatLosses, replay, without_vat_history
 from veltrix.ops.vault_audit import VaultReport
-from veltrix.ports.errors import Mismatch, Rejected
+from veltrix.ports.errors import Rejected
 from veltrix.ports.ledger import Ledger, LedgerRows
 from veltrix.ports.log import Log
-from veltrix.processing.batch import decide_batch, forget_touched, read_entries
-from veltrix.processing.loading import load_state
 
 Row = tuple[str, tuple[object, ...]]
 """A row of the ledger: its table's name and its column values."""
@@ -131,10 +129,18 @@ async def _replay_and_compare(
     on_fact: OnFact,
 ) -> AuditReport:
     report = AuditReport()
+    losses = VatLosses(ledger.facts)
+
+    def on_checkpoint_fact(fact: NumberedFact) -> None:
+        losses.read(fact)
+        on_fact(fact)
+
     # Offsets start above 0 only in a log that has replaced a lost one.
     if start_offset := first_offset(log.identity.generation):
         try:
-            report.before_checkpoint = await rebuild_checkpoint(ledger, replayed, log.identity, on_fact)
+            report.before_checkpoint = await rebuild_checkpoint(
+                ledger, replayed, log.identity, on_checkpoint_fact
+            )
         except (Rejected, WireError, LookupError) as error:
             return AuditReport(reason=f"the decisions and facts from before this log are damaged: {error!r}")
     row = await anext(stored_rows, None)
@@ -148,57 +154,27 @@ async def _replay_and_compare(
     for partition, end in end_offsets.items():
         quarantined = await ledger.quarantined(partition)
         report.quarantined += sum(offset < end for offset in quarantined)
-        await _replay(
-            log,
-            replayed,
-            partition,
-            end,
-            quarantined,
-            _replay_progress(step, report.commands - start_offset, total),
-            on_fact,
-        )
+        head = await bind_partition(replayed, partition, log.identity)
+        async for changes in replay(log, replayed, head, end, quarantined, losses):
+            for fact in changes.facts:
+                on_fact(fact)
+            step("Replaying", report.commands - start_offset + changes.new_offset, total)
         report.commands += end - start_offset
     report.partitions = len(end_offsets)
     async with aclosing(replayed.rows()) as replayed_rows:
         for partition_row in partition_rows:
             if not _compare(report, partition_row, await anext(replayed_rows, None)):
                 return report
-        await _compare_all(report, row, stored_rows, replayed_rows, replayed.row_count(), step)
+        await _compare_all(report, row, stored_rows, replayed_rows, replayed.row_count(), step, losses)
     return report
 
 
-def _replay_progress(step: Step, done: int, total: int) -> Callable[[int], None]:
-    return lambda count: step("Replaying", done + count, total)
-
-
-async def _replay(
-    log: Log,
-    ledger: Ledger,
-    partition: int,
-    end: int,
-    quarantined: dict[int, str],
-    progress: Callable[[int], None],
-    on_fact: OnFact,
-) -> None:
-    """Decide a partition's records up to `end` into `ledger`."""
-    state = await bind_partition(ledger, partition, log.identity)
-    while state.next_offset < end:
-        limit = min(limits.READ_BATCH_MAX, end - state.next_offset)
-        records = await log.read(partition, state.next_offset, limit, limits.READ_WAIT_S)
-        if not records:
-            raise Mismatch(
-                f"partition {partition}: the ledger decided up to offset {end}, but the log ends at "
-                f"{state.next_offset}; restore both from the same time"
-            )
-        entries = read_entries(records)
-        await load_state(state, entries, ledger)
-        outcome = decide_batch(state, entries, AUDIT_TERM, quarantined)
-        await ledger.commit(outcome.changes)
-        for fact in outcome.changes.facts:
-            on_fact(fact)
-        # Drop cached state, to bound memory use.
-        forget_touched(state, limits.EVENTS_CACHED)
-        progress(state.next_offset)
+def _without_losable_vat(row: Row | None, losses: VatLosses) -> Row | None:
+    """Remove a VAT history from an event's row, if the history is correct but need not have been stored."""
+    if row is None or row[0] != "events" or not (event := losses.events.get(str(row[1][0]))):
+        return row
+    complete, lost = encode_stored_spec(event), encode_stored_spec(without_vat_history(event))
+    return row[0], tuple(lost if value == complete else value for value in row[1])
 
 
 async def _compare_all(
@@ -208,6 +184,7 @@ async def _compare_all(
     replayed_rows: AsyncIterator[Row],
     total: int,
     step: Step,
+    losses: VatLosses,
 ) -> None:
     row = first
     done = report.partitions
@@ -215,7 +192,9 @@ async def _compare_all(
         replayed_row = await anext(replayed_rows, None)
         if row is None and replayed_row is None:
             return
-        if not _compare(report, row, replayed_row):
+        if not _compare(
+            report, _without_losable_vat(row, losses), _without_losable_vat(replayed_row, losses)
+        ):
             return
         done += 1
         if done % _ROWS_PER_PROGRESS_REPORT == 0:

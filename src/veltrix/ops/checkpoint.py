@@ -21,8 +21,9 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import first_offset, generation_of
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import PartitionState, RequiredKeys, evolve
+from veltrix.ops.replay import state_at
 from veltrix.ports.errors import Rejected
-from veltrix.ports.ledger import Ledger, LedgerRows, Term
+from veltrix.ports.ledger import Ledger, LedgerRows, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.processing.batch import STARTS_BATCH, collect_changes, forget_touched, merge
 
@@ -30,12 +31,9 @@ AUDIT_TERM: Final = Term(epoch=0, revision=1)
 """The fencing token with which the audit writes to its own ledger."""
 
 
-async def bind_partition(ledger: Ledger, partition: int, log: LogIdentity) -> PartitionState:
-    """Bind a partition of the audit's ledger to a log, and return the state from which it continues."""
-    head = await ledger.rebind(partition, AUDIT_TERM, "audit", log)
-    return PartitionState(
-        partition, log.generation, head.next_offset, head.log_time_ms, head.rules_version, head.next_seq
-    )
+async def bind_partition(ledger: Ledger, partition: int, log: LogIdentity) -> PartitionHead:
+    """Bind a partition of the audit's ledger to a log."""
+    return await ledger.rebind(partition, AUDIT_TERM, "audit", log)
 
 
 async def rebuild_checkpoint(
@@ -52,7 +50,8 @@ async def rebuild_checkpoint(
         async for batch in _batches(rows, first_offset(log.generation)):
             partition, generation = batch[0].partition, generation_of(batch[0].offset)
             if state is None or (state.partition, state.generation) != (partition, generation):
-                state = await bind_partition(target, partition, replace(log, generation=generation))
+                lost_log = replace(log, generation=generation)
+                state = state_at(await bind_partition(target, partition, lost_log), lost_log)
             fact_count = sum(decision.facts for decision in batch)
             facts = await source.facts(partition, state.next_seq - 1, fact_count)
             state.next_seq += fact_count

@@ -19,9 +19,9 @@ from veltrix.app.data_directory import DataDirectory
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.state import PartitionState
+from veltrix.ops.replay import state_at
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
-from veltrix.ports.ledger import Ledger, LedgerRows, PartitionHead
+from veltrix.ports.ledger import Ledger, LedgerRows
 from veltrix.ports.log import Log
 from veltrix.processing.batch import decide_batch, quarantine_reasons, read_entries
 from veltrix.processing.loading import load_state
@@ -82,7 +82,7 @@ async def skip_record(log: Log, ledger: Ledger, partition: int, offset: int, rea
     last_error: Rejected | None = None
     # If the ledger rejects the commit, retry with a reason that makes it omit the record's long texts.
     for stored_reason in quarantine_reasons(f"{BY_OPERATOR}: {reason}" if reason else BY_OPERATOR):
-        state = _partition_state(log, head)
+        state = state_at(head, log.identity)
         quarantined = {offset: stored_reason}
         await load_state(state, entries, ledger, quarantined)
         changes = decide_batch(state, entries, head.term, quarantined).changes
@@ -95,17 +95,6 @@ async def skip_record(log: Log, ledger: Ledger, partition: int, offset: int, rea
             continue
         return changes.decisions[0]
     raise Unavailable(f"the ledger refuses to skip record {offset}: {last_error}")
-
-
-def _partition_state(log: Log, head: PartitionHead) -> PartitionState:
-    return PartitionState(
-        head.partition,
-        log.identity.generation,
-        head.next_offset,
-        head.log_time_ms,
-        head.rules_version,
-        head.next_seq,
-    )
 
 
 @asynccontextmanager

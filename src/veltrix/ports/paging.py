@@ -88,6 +88,12 @@ def registration_pages(
     return read_pages(partial(queries.registrations, wanted), after_arrival, lambda row: row.arrival, size)
 
 
+def fact_pages(queries: Queries, partition: int, after_seq: int = 0) -> AsyncIterator[list[NumberedFact]]:
+    return read_pages(
+        partial(queries.facts, partition), after_seq, lambda row: row.seq, limits.READER_PAGE_FACTS
+    )
+
+
 def hash_key_pages(
     queries: Queries, organizer: str, order: EventOrder = EventOrder.ID
 ) -> AsyncIterator[list[tuple[str, str]]]:

@@ -142,6 +142,7 @@ class RegistrationService:
             "invoice-reviews": base.billing.reconciler.work.run(),
             "cancelled-events": base.billing.cancelled_events.work.run(),
             "vat-corrections": base.billing.vat_corrections.work.run(),
+            "vat-repair": features.repairs.vat.work.run(),
             "refund-files": features.bank_refunds.files.work.run(),
             "bounces": features.mails.inboxes.work.run(),
             "audit-log": base.audit_log.run(),

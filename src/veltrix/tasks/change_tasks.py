@@ -1,4 +1,4 @@
-"""Finds the tasks that edits, copies and moves of events leave to the organizer."""
+"""Finds the tasks that edits, copies, moves and repairs of events leave to the organizer."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 
 from veltrix.domain.codes import has_inactive_batches
+from veltrix.invoices.vat_repair import VatRepair
 from veltrix.messaging.message_schemas import MISSED, Message
 from veltrix.ports.queries import EventView
 from veltrix.ports.system import Clock
@@ -19,6 +20,7 @@ class ChangeTaskFinder:
     clock: Clock
     messages: RecordStore[Message]
     code_repairs: RecordStore[int]
+    vat_repair: VatRepair
 
     async def find(self, organizer: str, upcoming: Sequence[EventView]) -> AsyncIterator[Task]:
         missed = await self.messages.load_current(organizer, lambda record: record.value.reason == MISSED)
@@ -34,3 +36,19 @@ class ChangeTaskFinder:
                 yield Task(TaskKind.REPAIRED_CODES, event.id)
             elif has_inactive_batches(event.spec):
                 yield Task(TaskKind.INACTIVE_CODES, event.id)
+
+    async def find_vat_tasks(self, organizer: str) -> AsyncIterator[Task]:
+        """Yield the results of the VAT repair, which concern past events too."""
+        async for record in self.vat_repair.results.scan(organizer):
+            if self.clock.now_ms() < record.document.expires_ms:
+                result = record.value
+                values = result.currency, str(result.journal_minor)
+                yield Task(TaskKind.REPAIRED_VAT, record.id, values=values, amount_minor=result.report_minor)
+        for event_id, invoices in (await self.vat_repair.wrong_invoices.by_event(organizer)).items():
+            yield Task(
+                TaskKind.WRONG_INVOICES,
+                event_id,
+                len(invoices),
+                values=(invoices[0].currency,),
+                amount_minor=sum(invoice.difference_minor for invoice in invoices),
+            )

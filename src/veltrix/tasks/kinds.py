@@ -81,6 +81,25 @@ def _unsupported_pair_remedy(task: Task, fmt: Formatter) -> str:
     return str(texts(fmt.language, "faults")[task.values[0]]["remedy"])
 
 
+def _signed_amount(minor: int, currency: str, fmt: Formatter) -> str:
+    return ("+" if minor > 0 else "") + fmt.money(minor, currency)
+
+
+def _vat_difference(task: Task, fmt: Formatter) -> str:
+    return _signed_amount(task.amount_minor, task.values[0], fmt)
+
+
+def _repaired_amounts(task: Task, fmt: Formatter) -> str:
+    currency, journal_minor = task.values
+    words = texts(fmt.language, "console")["tasks"][task.kind]
+    amounts = {"report": task.amount_minor, "journal": int(journal_minor)}
+    return fmt.comma.join(
+        words[name].format(amount=_signed_amount(minor, currency, fmt))
+        for name, minor in amounts.items()
+        if minor
+    )
+
+
 _BROKEN_MAIL: Final = TaskSpec(
     _MAIL_ACCOUNT_PAGE, Role.OWNER, urgent=True, notify=Notify.BY_WEBHOOK, visible_to_all=True
 )
@@ -181,6 +200,9 @@ class TaskKind(StrEnum):
     TRANSFERS_ENDED = "transfers_ended", TaskSpec("/settings#payment", urgent=True)
     # The organizer issues invoices with VAT, but no priced ticket type has a rate.
     NO_VAT = "no_vat", TaskSpec("/vat", Role.OWNER, urgent=True)
+    # The update has repaired the VAT that release 1.1.0 had lost, and found invoices with wrong rates.
+    REPAIRED_VAT = "repaired_vat", TaskSpec("/reports", detail=_repaired_amounts)
+    WRONG_INVOICES = "wrong_invoices", TaskSpec("/reissue-invoices", detail=_vat_difference)
     # Test mode is on.
     PRACTICE = "practice", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, notify=Notify.NEVER)
     # The provider's key is a test key: nobody pays, but the tickets are valid.

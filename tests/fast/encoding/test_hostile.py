@@ -157,6 +157,7 @@ INTEGER_FIELDS = [
     ("check_in", "holder"),
     ("check_in", "scanned_at_ms"),
     ("change_event", "if_version"),
+    ("restore_vat", "if_version"),
     ("follow_event", "event_version"),
     ("adopt_rules", "version"),
     ("choose_addon", "seat"),

@@ -107,6 +107,23 @@ async def test_a_new_price_keeps_the_parts_of_a_sale_and_a_correction_reaches_it
         assert await journal(shop) == await books(shop, MARCH) == {19: 12000}
 
 
+@pytest.mark.parametrize(("rules_version", "food_minor"), [(14, 2500), (15, 3000)])
+@in_simulated_time
+async def test_corrections_keep_the_split_of_a_sale_at_an_earlier_price(rules_version, food_minor):
+    def dinner(percent, price_minor, food_percent=7):
+        food = {"title": "Food", "amount_minor": 3000, "tax_percent": food_percent}
+        return categories(percent, price_minor, tax_parts=[food])
+
+    async with restorable_shop(rules_version=rules_version, categories=dinner(19, 10000)) as shop:
+        await invoice(shop, await shop.buy("Ada"))
+        await change(shop, dinner(19, 12000))
+        await shop.buy("Bo")
+        for percent, food_percent in ((16, 7), (16, 5), (19, 7)):
+            await change(shop, dinner(percent, 12000, food_percent))
+            expected = {percent: 19000 - food_minor, food_percent: 3000 + food_minor}
+            assert await journal(shop) == await books(shop, MARCH) == expected
+
+
 @pytest.mark.parametrize(("choice", "tax_minor"), [("", 779), ("1", 1900)])
 @pytest.mark.parametrize("page", ["vat", "tickets"])
 async def test_the_console_asks_whether_sold_tickets_change(page, choice, tax_minor):

@@ -61,6 +61,7 @@ WAYS_OUT_BY_COMMAND = {
 }
 OTHER_COMMANDS = {
     "change the event": "CreateEvent ChangeEvent OpenEvent CloseEvent CancelEvent EndEvent DeleteEvent",
+    "repair what a release has lost": "RestoreVat",
     "change a day": "MoveDay CancelDay",
     "prepare a draw": "CloseDraw FixRound ConfirmPublication GiveUpBeacon",
     "end an order": "Decline ReleaseHold ExpireHold LeaveOccurrence EndTestMode Withdraw",

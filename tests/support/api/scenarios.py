@@ -97,6 +97,7 @@ async def days(walk):
     await walk.read("listSlots", "listSlotBookings")
     await walk("cancelSlots", other={"slots": ["tour/2"]})
     await walk("activateCodes")
+    await walk("reissueInvoices")
     await walk.read("getRescheduleImpact", "getPostponeImpact")
     await walk("postponeEvent", other={"notify": False})
     await walk("rescheduleEvent", other={"starts_at": "2031-10-12T19:00"})

@@ -8,6 +8,7 @@ from tests.support.engines import unavailable
 from tests.support.paths import ROOT
 
 RELEASES = {
+    "1.1.0": "c60e3313",
     "1.0.0": "cccca286",
     "0.9.0": "1a6b25bb",
     "0.8.0": "b96b5c5b",

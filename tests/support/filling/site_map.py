@@ -24,6 +24,7 @@ ENTRY_PATHS = (
 """Paths that visitors request without following a link."""
 NOT_LINKED = {
     "/a/{proof}": "a mail to a new address leads there",
+    "/console/events/{event}/reissue-invoices": "needs invoices that an earlier release issued",
     "/console/events/{event}/activate-codes": "needs codes that an earlier release stored",
     "/console/events/{event}/give-up-beacon": "needs a draw whose beacon is overdue",
     "/console/events/{event}/payments/online/file": "needs a payment that its provider has charged for",

@@ -37,6 +37,7 @@ SKIPPED_OPERATIONS = {
         "removePaymentAccount"
     ),
     "check an account outside the books": "checkPaymentAccount continueAccountCheck",
+    "need an invoice of an earlier release": "reissueInvoices",
     "need a payment of an earlier release": "markTestPayment",
     "stop work": "stopJob stopMessage",
     "configure later mails": (

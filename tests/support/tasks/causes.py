@@ -14,6 +14,7 @@ from tests.support.clock import wall_clock
 from tests.support.conformance.notice_examples import LEASE_MS, attempt_result, enqueue_notices, notice
 from tests.support.draws import open_draw
 from tests.support.invitations import ADA, InvitingOrganizer
+from tests.support.invoices import lost_vat
 from tests.support.invoices.business import SELLER
 from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.refund_files import IBAN, RefundFileClient
@@ -152,6 +153,20 @@ async def repaired_codes(shop):
     await store_inactive_codes(shop.platform, await shop.platform.open_event(), code_batches=[batch])
     yield
     wall_clock.advance(limits.CODE_REPAIR_SHOWN_MS)
+
+
+async def repaired_vat(shop):
+    await lost_vat.damaged_event(shop.platform)
+    await lost_vat.update(shop.platform)
+    yield
+    await shop.skip_days(limits.VAT_REPAIR_SHOWN_MS / limits.DAY_MS)
+
+
+async def wrong_invoices(shop):
+    event, _, _ = await lost_vat.damaged_event(shop.platform)
+    await lost_vat.update(shop.platform)
+    yield
+    await _send(shop, "POST", f"/v1/events/{event}/reissue-invoices")
 
 
 async def uploads_full(shop):

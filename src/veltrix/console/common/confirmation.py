@@ -39,6 +39,7 @@ _NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "move_event",
     "move_slots",
     "change_vat",
+    "reissue_invoices",
 )
 """The confirmations that are not styled as dangerous, by their key in the translations (`questions`)."""
 

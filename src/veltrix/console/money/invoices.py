@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from veltrix.console.common.confirmation import ask_confirmation
 from veltrix.console.common.events import read_event
 from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.pages import (
@@ -23,6 +24,8 @@ from veltrix.invoices.operations import InvoiceList
 from veltrix.ports.access import Scope
 from veltrix.schemas.registration_requests import BUYER_FIELDS
 from veltrix.schemas.registration_responses import RegistrationView
+from veltrix.tasks.kinds import TaskKind
+from veltrix.tasks.operations import OpenTasks
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
@@ -55,6 +58,23 @@ class InvoicePages:
         with on_problem(_invoice_dialog, visitor, fields):
             await visitor.api.post(f"{_registration_path(visitor)}/invoices", body, key=fields.get("key", ""))
         return visitor.redirect(_person_path(visitor), "saved")
+
+    @console_page("GET", "/events/{event}/reissue-invoices", "askToReissueInvoices", Scope.WRITE)
+    async def ask_to_reissue(self, visitor: Visitor) -> HttpResponse:
+        event = await read_event(visitor)
+        overview = f"/console/events/{event.id}"
+        for task in (await visitor.api.read(OpenTasks, "/v1/tasks", event=event.id)).tasks:
+            if task.kind == TaskKind.WRONG_INVOICES:
+                fields = {"key": visitor.new_key()}
+                return ask_confirmation(
+                    visitor, event, fields, "reissue_invoices", task.count, who=task.text, back_url=overview
+                )
+        return visitor.redirect(overview)
+
+    @console_form("/events/{event}/reissue-invoices", "reissueInvoices", Scope.WRITE)
+    async def reissue(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        await visitor.api.post(f"/v1/events/{visitor.event_id}/reissue-invoices", key=fields.get("key", ""))
+        return visitor.redirect(f"/console/events/{visitor.event_id}", "invoices_reissued")
 
     @console_page("GET", "/events/{event}/invoice-numbers", "invoiceNumbers", Scope.WRITE)
     async def numbers(self, visitor: Visitor) -> HttpResponse:

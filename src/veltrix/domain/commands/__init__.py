@@ -27,6 +27,7 @@ from veltrix.domain.commands.money import QuestionPayment as QuestionPayment
 from veltrix.domain.commands.money import RecordDispute as RecordDispute
 from veltrix.domain.commands.money import RecordPayment as RecordPayment
 from veltrix.domain.commands.money import RecordRefund as RecordRefund
+from veltrix.domain.commands.money import RestoreVat as RestoreVat
 from veltrix.domain.commands.money import ReturnMoney as ReturnMoney
 from veltrix.domain.commands.money import ReversePayment as ReversePayment
 from veltrix.domain.commands.money import SettleAccount as SettleAccount
@@ -652,7 +653,7 @@ Command = (
     | DeleteEvent | ReturnMoney | IssueInvoice | EndTestMode | UsePass | ReturnVisit | CorrectPass | Withdraw
     | ReversePayment | RecordRefund | BeginRefund | EndRefund | SettleAccount | LeaveOccurrence
     | JoinOccurrence | MarkRestored | MoveDay | CancelDay | RefundDay | VerifyEntry | CloseDraw | GiveUpBeacon
-    | RevealDraw | RecordDispute | FixRound | ConfirmPublication | ChangeSeats | FollowEvent
+    | RevealDraw | RecordDispute | FixRound | ConfirmPublication | ChangeSeats | FollowEvent | RestoreVat
 )  # fmt: skip
 
 # Names in records, metrics and logs. Add new ones, but never change existing ones.
@@ -717,6 +718,7 @@ KINDS: dict[str, type[Command]] = {
     "confirm_publication": ConfirmPublication,
     "change_spots": ChangeSeats,
     "follow_event": FollowEvent,
+    "restore_vat": RestoreVat,
 }
 KIND_OF: dict[type[Command], str] = {command: kind for kind, command in KINDS.items()}
 

@@ -16,7 +16,8 @@ from dataclasses import dataclass
 
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.accounts.account import RefundStatus
+from veltrix.domain.accounts.account import Rates, RefundStatus
+from veltrix.domain.events.event import VatHistory
 from veltrix.domain.orders.registration import (
     EncryptedPayload,
     InvoiceLine,
@@ -181,6 +182,16 @@ class SettleAccount:
     registration: str
     test_payment: str | UnsetType = UNSET
     """If set, the command instead takes this test payment out of the registration's account."""
+    rates: tuple[tuple[int, Rates], ...] | UnsetType = UNSET
+    """The rates at which the tickets were sold, by ticket number, if the charges have lost them."""
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreVat:
+    """Store the VAT history that the event has lost, if the event still has version `if_version`."""
+
+    history: VatHistory
+    if_version: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,6 +20,7 @@ from itertools import pairwise
 from typing import Final
 
 from veltrix.domain import limits
+from veltrix.domain.accounts.account import Rates
 from veltrix.domain.draws.model import Draw as Draw
 from veltrix.domain.draws.model import DrawPhase as DrawPhase
 from veltrix.domain.draws.model import DrawProgress as DrawProgress
@@ -707,6 +708,8 @@ class VatHistory:
     """The keys of the ticket types whose VAT was also changed for sold tickets."""
     changed_ms: int = 0
     last_change_kept: bool = False
+    splits: tuple[tuple[Rates, TicketType], ...] = field(default=(), metadata=ADDED_LATER)
+    """For corrected sales with a split of their own: the charged rates, and the version that applies now."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,11 +2,12 @@
 
 A sale follows its ticket type, so that an organizer can correct a wrong rate. If a new rate is only for
 later sales, the event keeps the earlier version of the type. The rates in a ticket's charge then identify
-the version that was sold.
+the version that was sold. A correction changes the rates of such a sale, but not its split among them.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from msgspec import UNSET
@@ -21,18 +22,36 @@ from veltrix.domain.orders.registration import Registration, Ticket
 
 def type_as_sold(event: Event, ticket_type: TicketType, charged: Rates) -> TicketType:
     """Return the ticket type with the VAT that applies to a ticket which was charged at these rates."""
-    kept = [version for version in event.vat.kept if version.key == ticket_type.key]
-    if not kept or charged == rates_of(ticket_type):
+    history = event.vat
+    if not (history.kept or history.splits) or charged == rates_of(ticket_type):
         return ticket_type
+    kept = [version for version in history.kept if version.key == ticket_type.key]
+    versions = _by_charged_rates(history, ticket_type.key, kept)
     # Unknown rates were corrected before the first version was kept.
-    sold = next((version for version in kept if rates_of(version) == charged), kept[0])
+    sold = versions.get(charged, kept[0] if kept else ticket_type)
     return replace(ticket_type, price_minor=sold.price_minor, tax_bp=sold.tax_bp, tax_parts=sold.tax_parts)
+
+
+def _by_charged_rates(
+    history: VatHistory, key: str, versions: Iterable[TicketType]
+) -> dict[Rates, TicketType]:
+    """Return a ticket type's corrected versions and these `versions`, by the rates in their charges."""
+    splits = {rates: version for rates, version in history.splits if version.key == key}
+    return splits | {rates_of(version): version for version in (*splits.values(), *versions)}
 
 
 def charged_rates(registration: Registration, ticket: Ticket) -> Rates:
     """Return the rates in a ticket's charge; empty if the ticket has no charge."""
     charges = () if registration.account is UNSET else registration.account.charges
     return next((charge.rates for charge in charges if charge.seat == ticket.number), ())
+
+
+def with_rates(account: Account, rates: Mapping[int, Rates]) -> Account:
+    """Return the account with these rates, which are by ticket number."""
+    charges = (
+        replace_fields(charge, rates=rates.get(charge.seat, charge.rates)) for charge in account.charges
+    )
+    return replace_fields(account, charges=tuple(charges))
 
 
 def with_corrected_rates(event: Event, account: Account) -> Account:
@@ -58,8 +77,13 @@ def corrected_types(event: Event, registration: Registration) -> set[str]:
     }
 
 
-def history_after(event: Event, spec: EventSpec, now_ms: int, *, keeps_sold: bool) -> VatHistory:
-    """Return the event's history after a change to `spec`. A new price never changes earlier sales."""
+def history_after(
+    event: Event, spec: EventSpec, now_ms: int, *, keeps_sold: bool, keeps_splits: bool
+) -> VatHistory:
+    """Return the event's history after a change to `spec`. A new price never changes earlier sales.
+
+    `keeps_splits` stands for `Fix.VAT_KEEPS_SPLIT`.
+    """
     history = event.vat
     kept = {(version.key, rates_of(version)): version for version in history.kept}
     for old_type in event.spec.categories:
@@ -74,9 +98,33 @@ def history_after(event: Event, spec: EventSpec, now_ms: int, *, keeps_sold: boo
         if keeps_sold:
             kept.setdefault((key, old_rates), old_type)
         else:
+            if keeps_splits:
+                history = _with_corrected_splits(history, old_type, new_type)
             kept = {identity: version for identity, version in kept.items() if version.key != key}
             history = replace(history, corrected=tuple(sorted({*history.corrected, key})))
     return replace(history, kept=tuple(kept.values()))
+
+
+def _with_corrected_splits(history: VatHistory, old_type: TicketType, new_type: TicketType) -> VatHistory:
+    """Give a ticket type's sold versions the new rates, unless the correction concerns the split itself.
+
+    A ticket was sold for €100 with €30 of food, and now costs €120. The corrected sale keeps its €30.
+    """
+    splits = [(rates, version) for rates, version in history.splits if version.key != new_type.key]
+    old_parts, new_parts = ([part.price_minor for part in each.tax_parts] for each in (old_type, new_type))
+    corrects_split = old_parts != new_parts and old_type.price_minor == new_type.price_minor
+    kept = [version for version in history.kept if version.key == new_type.key]
+    for rates, sold in _by_charged_rates(history, new_type.key, [*kept, old_type]).items():
+        if corrects_split or len(sold.tax_parts) != len(new_parts):
+            continue
+        parts = tuple(
+            replace(part, price_minor=sold_part.price_minor)
+            for part, sold_part in zip(new_type.tax_parts, sold.tax_parts, strict=True)
+        )
+        version = replace(sold, tax_bp=new_type.tax_bp, tax_parts=parts)
+        if rates_of(version) != rates_of(new_type):
+            splits.append((rates, version))
+    return replace(history, splits=tuple(splits[-limits.KEPT_VAT_VERSIONS_MAX :]))
 
 
 def _is_price_change(old: Rates, new: Rates) -> bool:

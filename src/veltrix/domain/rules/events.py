@@ -26,6 +26,7 @@ from veltrix.domain.commands import (
     OpenEvent,
     Remind,
     Rescheduling,
+    RestoreVat,
 )
 from veltrix.domain.draws.model import Draw, DrawPhase
 from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventStatus, FullRefund, TicketType
@@ -34,6 +35,7 @@ from veltrix.domain.facts import (
     MOVED_SLOT_ROW_PREFIX,
     OPEN_APPLICATIONS,
     SILENT_CHANGE,
+    VAT_RESTORED,
     FactKind,
 )
 from veltrix.domain.identifiers import EVENT, entity_id
@@ -92,8 +94,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
     if event.version != body.if_version and not (
         body.rescheduling and _has_only_automatic_change(event, body.if_version)
     ):
-        detail = f"the event has version {event.version}, not {body.if_version}"
-        return refused(Refusal.VERSION_CONFLICT, detail)
+        return _version_conflict(event, body.if_version)
     if spec.full_refund is not None and not spec.full_refund.before_ms:
         # A new offer of full refunds has no cutoff yet. It covers everybody who has registered by now.
         spec = replace(spec, full_refund=replace(spec.full_refund, before_ms=context.now_ms))
@@ -125,7 +126,13 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         if not changed_fields and after.changes == event.changes:
             return accepted()
         if context.has(Fix.VAT_CORRECTIONS) and (body.keep_sold_vat or event.status is not EventStatus.DRAFT):
-            vat = history_after(event, spec, context.now_ms, keeps_sold=bool(body.keep_sold_vat))
+            vat = history_after(
+                event,
+                spec,
+                context.now_ms,
+                keeps_sold=bool(body.keep_sold_vat),
+                keeps_splits=context.has(Fix.VAT_KEEPS_SPLIT),
+            )
             if len(vat.kept) > limits.KEPT_VAT_VERSIONS_MAX:
                 return refused(Refusal.INVALID_CHANGE, "keep_sold_vat: too many earlier rates are kept")
             after = replace(after, vat=vat)
@@ -136,6 +143,19 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         if changed_fields and body.silent:
             changed_fields += f",{SILENT_CHANGE}"
     return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed_fields))
+
+
+def restore_vat(context: Context, body: RestoreVat) -> StepResult:
+    """Replace the VAT history, even of a finished event, whose `changed_ms` must stay the time of its end."""
+    event = context.event
+    if event.version != body.if_version:
+        return _version_conflict(event, body.if_version)
+    after = replace(event, vat=body.history, version=event.version + 1)
+    return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=VAT_RESTORED))
+
+
+def _version_conflict(event: Event, expected_version: int) -> StepResult:
+    return refused(Refusal.VERSION_CONFLICT, f"the event has version {event.version}, not {expected_version}")
 
 
 def _has_only_automatic_change(event: Event, version: int) -> bool:

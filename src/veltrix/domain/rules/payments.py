@@ -38,7 +38,7 @@ from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.course_fees import reopen_unpaid_fees
 from veltrix.domain.money.orders import payment_id
 from veltrix.domain.money.payment_reference import payer_named_in
-from veltrix.domain.money.vat import with_corrected_rates
+from veltrix.domain.money.vat import with_corrected_rates, with_rates
 from veltrix.domain.orders.registration import Payment, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused, tag_with_device
@@ -262,6 +262,8 @@ def settle_account(context: Context, body: SettleAccount) -> StepResult:
         books = bookkeeper_of(after)
         books.test_payments += (body.test_payment,)
         after.account = books.account()
+    if after.account and body.rates:
+        after.account = with_rates(after.account, dict(body.rates))
     if after.account and context.has(Fix.VAT_CORRECTIONS):
         after.account = with_corrected_rates(context.event, after.account)
     settle(context.event, after)

@@ -50,6 +50,7 @@ def _record_payment(context: Context, body: commands.RecordPayment) -> StepResul
 _STEPS: Final[Steps] = {
     commands.CreateEvent: events.create_event,
     commands.ChangeEvent: events.change_event,
+    commands.RestoreVat: events.restore_vat,
     commands.OpenEvent: events.open_event,
     commands.CloseEvent: events.close_event,
     commands.CancelEvent: events.cancel_event,

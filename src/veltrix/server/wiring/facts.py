@@ -17,7 +17,10 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
     """List the reactions. Work that must follow a fact belongs here, and not among the listeners."""
     payments = PaymentReactions(base.stores.reactions, features.online_payments, base.stores.unaccounted)
 
-    async def resume_under_new_rules(_organizer: str, _version: int) -> None:
+    async def resume_under_new_rules(_organizer: str, adoption: tuple[int, int]) -> None:
+        version, seq = adoption
+        if seq > 1:  # a new partition has nothing to repair
+            await features.repairs.vat.schedule(version)
         await payments.check_failures()
         await features.bank_refunds.files.schedule_unreserved_files()
 
@@ -27,14 +30,14 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
         features.passes.visits.reaction,
         features.wallet_updates.reaction,
         features.invitations.reviews.reaction,
-        features.code_repairs.reaction,
+        features.repairs.codes.reaction,
         base.billing.reconciler.reaction,
         base.billing.cancelled_events.reaction,
         base.billing.vat_corrections.reaction,
         Reaction(
             ReactionName.NEW_RULES,
             base.stores.reactions,
-            lambda numbered: numbered.fact.rules_version,
+            lambda numbered: (version, numbered.seq) if (version := numbered.fact.rules_version) else None,
             resume_under_new_rules,
         ),
     ]

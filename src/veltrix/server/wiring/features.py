@@ -39,7 +39,6 @@ from veltrix.organizers.bulk.rescheduling import RescheduleOperations
 from veltrix.organizers.bulk.slot_operations import SlotOperations
 from veltrix.organizers.bulk.tags import TagChanges
 from veltrix.organizers.bulk.ticket_discontinuation import TicketDiscontinuation
-from veltrix.organizers.code_repairs import CodeRepairs
 from veltrix.organizers.images import ImageOperations
 from veltrix.organizers.privacy.answer_retention import AnswerRetention
 from veltrix.organizers.record_copies import RecordCopier
@@ -94,6 +93,7 @@ from veltrix.server.wiring.console import Console
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.server.wiring.invitations import InvitationParts
 from veltrix.server.wiring.messages import message_sender, news_consents
+from veltrix.server.wiring.repairs import RepairParts
 from veltrix.server.wiring.tasks import TaskParts
 from veltrix.site.tickets.resend_tickets import queue_ticket_resend
 from veltrix.site.tickets.wallet_updates import WalletUpdates
@@ -585,9 +585,7 @@ class Features:
         )
 
     def _build_tasks(self, base: Foundation) -> TaskParts:
-        self.code_repairs = CodeRepairs(
-            base.stores.reactions, base.signer, base.event_cache, base.submitter, base.system_commands
-        )
+        self.repairs = RepairParts(base, self.jobs.runner)
         return TaskParts(
             base,
             self.jobs.runner,
@@ -596,7 +594,9 @@ class Features:
             self.invoices.details,
             self.mails.inboxes,
             self.console,
-            ChangeTaskFinder(base.ports.clock, self.messages.records, self.code_repairs.repairs),
+            ChangeTaskFinder(
+                base.ports.clock, self.messages.records, self.repairs.codes.repairs, self.repairs.vat
+            ),
         )
 
     def job_kinds(self) -> list[JobKind[Any, Any]]:

@@ -5,42 +5,9 @@ Empty the list after a release.
 
 from tests.support.released.stored import ExpectedChange
 
-_DESCRIPTION = r".*GET /openapi(-core)?\.json.*"
 INTENDED = [
     ExpectedChange(
-        "Rules 14 decide unless the operator pins 13.", field=r".*\.rules_version", before=13, today=14
-    ),
-    ExpectedChange(
-        "An unchanged registration keeps its version, and nobody is notified.",
-        r"same name: PATCH .*",
-        r"body\.registration\.(version|changed_at)|(mails|webhooks)\[\]",
-    ),
-    ExpectedChange(
-        "The description lists the refusal of a postponed event.",
-        field=r".*\.responses\.409\.description",
-        today=lambda text: "`event_postponed`" in text,
-    ),
-    *(
-        ExpectedChange(why, _DESCRIPTION, f".*{field}")
-        for why, field in (
-            ("The list of changes has notes.", r"/v1/changes\.get\.description"),
-            ("A discount has a fourth field.", r"Discount(In|Out)\.description"),
-            ("Slots can have pauses.", r"SlotRow(In|Out)\.(properties\.count\.)?description"),
-            ("A partial refund spares donations.", r"ReturnBody\.properties\.percent\.description"),
-        )
-    ),
-    ExpectedChange(
-        "Two filters accept more values.",
-        _DESCRIPTION,
-        r".*/registrations\.get\.parameters\[\]\.description",
-        today=lambda text: "comma-separated categories" in text or "`mixed_money`" in text,
-    ),
-    ExpectedChange(
-        "There are new filters, and new fields in responses.",
-        _DESCRIPTION,
-        r".*(schema\.enum|Out\.required)\[\]",
-        None,
-        lambda name: name in ("mixed_money", "withheld_invoice", "separate_invoices", "valid"),
+        "Rules 15 decide unless the operator pins 14.", field=r".*\.rules_version", before=14, today=15
     ),
 ]
 """The accepted differences.

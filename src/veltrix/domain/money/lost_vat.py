@@ -1,0 +1,149 @@
+"""Derives from an event's facts which VAT its sales would have if its VAT history had never been lost.
+
+Release 1.1.0 did not store `Event.vat`, so after a restart, the next change of an order gave its tickets the
+current rates. The facts still show each change of VAT with the organizer's choice, and the rates at which
+each ticket was first charged. A ticket that came from another date counts as sold on its arrival, as on its
+invoice.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+
+from msgspec.structs import replace as replace_fields
+
+from veltrix.domain import limits
+from veltrix.domain.accounts.account import Account, Pot, Rates, TicketCharge
+from veltrix.domain.accounts.amounts import split_proportionally
+from veltrix.domain.commands import RestoreVat, SettleAccount
+from veltrix.domain.events.event import Event, EventStatus, TicketType, VatHistory
+from veltrix.domain.facts import VAT_RESTORED, FactKind, NumberedFact
+from veltrix.domain.money.allocation import rates_of
+from veltrix.domain.money.invoicing import tax_in
+from veltrix.domain.money.vat import history_after, type_as_sold, with_corrected_rates, with_rates
+from veltrix.domain.orders.registration import Registration
+from veltrix.domain.rules_versions import Fix
+
+
+@dataclass(slots=True)
+class _Sale:
+    """A registration's account as it is stored, and with the right rates."""
+
+    version: int
+    is_test_mode: bool
+    stored: Account
+    right: Account
+
+
+class VatReconstruction:
+    """Reads all facts of one event in order, and provides the commands that repair the event."""
+
+    def __init__(self, created: Event) -> None:
+        self.event = created
+        """The event with its complete history."""
+        self.is_restored = False
+        self._recorded_history = created.vat
+        self._sales: dict[str, _Sale] = {}
+        self._transferred: dict[str, Rates] = {}
+        """The rates of the tickets that the last fact has transferred, by ticket type."""
+
+    def read(self, numbered: NumberedFact, rules_version: int) -> None:
+        fact = numbered.fact
+        if fact.registration and fact.registration.account:
+            self._read_sale(fact.kind, fact.registration, fact.registration.account)
+        elif fact.event_after:
+            self.is_restored |= (fact.kind, fact.reason) == (FactKind.EVENT_CHANGED, VAT_RESTORED)
+            self._read_event(fact.event_after, numbered.log_time_ms, rules_version)
+
+    def restoration(self) -> RestoreVat:
+        """Return the command that stores the history.
+
+        The history names no corrected types, because their outdated invoices would be replaced unasked.
+        """
+        history = self.event.vat
+        kept = tuple(map(_only_vat, history.kept[: limits.KEPT_VAT_VERSIONS_MAX]))
+        return RestoreVat(replace(history, kept=kept, corrected=()), self.event.version)
+
+    def settlements(self) -> list[tuple[SettleAccount, int]]:
+        """Return a command for each registration with wrong rates, and the version that it is meant for."""
+        return [
+            (SettleAccount(order_id, rates=_rates_by_ticket(sale.right)), sale.version)
+            for order_id, sale in self._sales.items()
+            if sale.right != sale.stored
+        ]
+
+    def differences_minor(self, stored_event: Event) -> tuple[int, int]:
+        """Return by how much the repair changes the VAT in the event's report, and in the journal."""
+        sales = [sale for sale in self._sales.values() if not sale.is_test_mode]
+        stored = [charge for sale in sales for charge in sale.stored.without_test_payments().charges]
+        right = [charge for sale in sales for charge in sale.right.without_test_payments().charges]
+        return _reported_tax(self.event, right) - _reported_tax(stored_event, stored), _tax(right) - _tax(
+            stored
+        )
+
+    def _read_event(self, after: Event, now_ms: int, rules_version: int) -> None:
+        before, history = self.event, self.event.vat
+        # Edits of a draft enter its history only on request.
+        is_ignored = before.status is EventStatus.DRAFT and after.vat == self._recorded_history
+        if self.is_restored:
+            history = after.vat
+        elif after.vat != VatHistory() and not is_ignored:
+            history = history_after(
+                before,
+                after.spec,
+                now_ms,
+                keeps_sold=after.vat.last_change_kept,
+                keeps_splits=rules_version >= Fix.VAT_KEEPS_SPLIT.since,
+            )
+        self.event, self._recorded_history = replace(after, vat=history), after.vat
+        if after.spec.categories != before.spec.categories:
+            for sale in self._sales.values():
+                sale.right = with_corrected_rates(self.event, sale.right)
+
+    def _read_sale(self, kind: FactKind, order: Registration, account: Account) -> None:
+        before = self._sales.get(order.id)
+        earlier = before.right.charges if before and before.right.origin == account.origin else ()
+        sold = {(charge.seat, charge.category): charge.rates for charge in earlier}
+        received = self._transferred if kind is FactKind.REGISTRATION_RECEIVED else {}
+        rates = {
+            charge.seat: sold.get((charge.seat, charge.category))
+            or received.get(charge.category, charge.rates)
+            for charge in account.charges
+        }
+        right = with_corrected_rates(self.event, with_rates(account, rates))
+        self._sales[order.id] = _Sale(order.version, order.is_test_mode, account, right)
+        gone = {ticket.number for ticket in order.seats if ticket.passed_on}
+        self._transferred = {
+            charge.category: charge.rates
+            for charge in earlier
+            if charge.seat in gone and charge.pot is Pot.PRICE
+        }
+
+
+def _only_vat(version: TicketType) -> TicketType:
+    """Leave out what does not concern VAT, so that a long history fits into a command."""
+    title = version.title.only(())
+    return TicketType(
+        version.key, title, (), version.price_minor, tax_bp=version.tax_bp, tax_parts=version.tax_parts
+    )
+
+
+def _rates_by_ticket(account: Account) -> tuple[tuple[int, Rates], ...]:
+    return tuple({charge.seat: charge.rates for charge in account.charges}.items())
+
+
+def _reported_tax(event: Event, charges: Iterable[TicketCharge]) -> int:
+    return _tax(
+        replace_fields(charge, rates=rates_of(type_as_sold(event, ticket_type, charge.rates)))
+        for charge in charges
+        if charge.pot is Pot.PRICE and (ticket_type := event.spec.ticket_type(charge.category))
+    )
+
+
+def _tax(charges: Iterable[TicketCharge]) -> int:
+    gross = Counter[int]()
+    for charge in charges:
+        gross.update(split_proportionally(charge.amount_minor, dict(charge.rates)))
+    return sum(tax_in(gross_minor, tax_bp) for tax_bp, gross_minor in gross.items())

@@ -1,0 +1,185 @@
+"""Background work that repairs the VAT which release 1.1.0 has lost (`domain/money/lost_vat.py`).
+
+The repair begins when all partitions have left the rules of that release, so that none of its processes
+writes any more. It restores each affected event's history, corrects the charges, and lists the wrong
+invoices. Each part does only what is still missing, so an interrupted repair begins again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.commands import Command
+from veltrix.domain.credentials import Signer
+from veltrix.domain.events.event import EventStatus, VatHistory
+from veltrix.domain.money.lost_vat import VatReconstruction
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rules_versions import Fix, Since
+from veltrix.invoices.wrong_invoices import WrongInvoices
+from veltrix.jobs.due_work import DueWork, Retries, was_claimed_within
+from veltrix.jobs.stalls import WorkKind
+from veltrix.jobs.system_commands import SystemCommands
+from veltrix.ports.paging import fact_pages, registration_pages
+from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
+from veltrix.records.fact_reader import Throttle
+from veltrix.records.store import Record, RecordStore
+from veltrix.registrations.attendee_lookup import small_batches
+from veltrix.web.problems import Problem
+
+_NO_ORGANIZER: Final = ""
+_NEVER: Final = 0
+
+
+class RepairedVat(msgspec.Struct):
+    """By how much the repair has changed an event's VAT."""
+
+    report_minor: int
+    journal_minor: int
+    currency: str
+
+
+class _LeaseLost(Exception):
+    """The repair was requested again, or another process has taken it over."""
+
+
+class VatRepair:
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        system_commands: SystemCommands,
+        wrong_invoices: WrongInvoices,
+        retries: Retries,
+        create_throttle: Callable[[], Throttle],
+    ) -> None:
+        self._queries = ports.queries
+        self._clock = ports.clock
+        self._event_cache = event_cache
+        self._commands = system_commands
+        self.wrong_invoices = wrong_invoices
+        self._create_throttle = create_throttle
+        self._requests = RecordStore(ports.documents, signer, ports.entropy, "vat_repair", int)
+        self.results = RecordStore(ports.documents, signer, ports.entropy, "repaired_vat", RepairedVat)
+        """The results by event id. A task shows each until it expires."""
+        self.work = DueWork(WorkKind.VAT_REPAIR, self._requests, self._step, retries)
+
+    async def schedule(self, rules_version: int) -> None:
+        """Request the repair, after a partition with a past has adopted this rules version."""
+        if rules_version >= Since.STORED_VAT:
+            now_ms = self._clock.now_ms()
+            await self._requests.update(_NO_ORGANIZER, "all", lambda _: rules_version, now_ms, due_ms=now_ms)
+            self.work.wake()
+
+    async def _step(self, record: Record[int]) -> None:
+        throttle = self._create_throttle()
+
+        async def pause() -> None:
+            """Leave time for requests, and renew the lease."""
+            nonlocal record
+            await throttle()
+            if not was_claimed_within(record, limits.WORK_LEASE_S / 10, self._clock.now_ms()):
+                if (renewed := await self.work.claim(record)) is None:
+                    raise _LeaseLost
+                record = renewed
+
+        with suppress(_LeaseLost):
+            await self._repair(pause)
+            await self._requests.change(record, record.value, due_ms=_NEVER)
+
+    async def _repair(self, pause: Throttle) -> None:
+        await self._queries.sync_reads()  # a former database primary may lack the newest facts
+        heads = await self._queries.heads()
+        if any(head.rules_version == Fix.VAT_CORRECTIONS.since for head in heads):
+            return  # that partition requests the repair again
+        repaired: list[str] = []
+        for head in heads:
+            if event_ids := await self._affected_events(head.partition, pause):
+                await self._repair_events(head.partition, event_ids, pause)
+                repaired += sorted(event_ids)
+        # Invoices come last, because one invoice can cover dates in several partitions.
+        for event_id in repaired:
+            async for page in registration_pages(self._queries, Filter(event_id)):
+                for registration in page:
+                    await self.wrong_invoices.inspect(registration)
+                    await pause()
+
+    async def _affected_events(self, partition: int, pause: Throttle) -> set[str]:
+        """Return the ids of the events that had a VAT history before it was reliably stored."""
+        event_ids: set[str] = set()
+        async for page in fact_pages(self._queries, partition):
+            for fact in (numbered.fact for numbered in page):
+                if (fact.rules_version or 0) >= Since.STORED_VAT:
+                    return event_ids
+                if fact.event_after and fact.event_after.vat != VatHistory():
+                    event_ids.add(fact.event)
+            await pause()
+        return event_ids
+
+    async def _repair_events(self, partition: int, event_ids: Collection[str], pause: Throttle) -> None:
+        """Read the facts and repair the events. Sales go on, so repeat that until nothing is left to do."""
+        events: dict[str, VatReconstruction] = {}
+        seq, rules_version, is_finished = 0, 1, False
+        while not is_finished:
+            await self._queries.sync_reads()
+            async for page in fact_pages(self._queries, partition, seq):
+                for numbered in page:
+                    fact, seq = numbered.fact, numbered.seq
+                    rules_version = fact.rules_version or rules_version
+                    if fact.event in events:
+                        events[fact.event].read(numbered, rules_version)
+                    elif fact.event in event_ids and fact.event_after:
+                        events[fact.event] = VatReconstruction(fact.event_after)
+                await pause()
+            is_finished = all([await self._advance(event, pause) for event in events.values()])
+
+    async def _advance(self, reconstruction: VatReconstruction, pause: Throttle) -> bool:
+        """Submit an event's next commands, and return whether the event is repaired."""
+        event = reconstruction.event
+        if event.status is EventStatus.DELETED:
+            return True
+        await pause()
+        cached_event = await self._event_cache.latest(event.id)
+
+        async def submit(command: Command, name: str, version: int | None = None) -> bool:
+            """Return False if a concurrent change has made the command outdated."""
+            outcome = await self._commands.submit_named(cached_event, command, "VAT repair", name, version)
+            if outcome is None:
+                raise Problem("overloaded")
+            refusal = outcome.decision.refusal
+            if refusal not in (None, Refusal.VERSION_CONFLICT, Refusal.UNKNOWN_REGISTRATION):
+                raise Problem("internal")
+            return refusal is not Refusal.VERSION_CONFLICT
+
+        if not reconstruction.is_restored:
+            await self._record_result(reconstruction)
+            await submit(reconstruction.restoration(), str(event.version))
+            return False
+        results: list[bool] = []
+        for batch in small_batches(reconstruction.settlements()):
+            results += await asyncio.gather(
+                *(submit(command, f"{command.registration}/{version}", version) for command, version in batch)
+            )
+            await pause()
+        return all(results)
+
+    async def _record_result(self, reconstruction: VatReconstruction) -> None:
+        """Store the amounts for the organizer's task, while the wrong ones can still be read."""
+        event, now_ms = reconstruction.event, self._clock.now_ms()
+        view = await self._queries.event(event.id)
+        if view and any(differences := reconstruction.differences_minor(view.event)):
+            result = RepairedVat(*differences, event.spec.price_currency)
+            expires_ms = now_ms + limits.VAT_REPAIR_SHOWN_MS
+            await self.results.add(
+                self.results.new(
+                    event.organizer, event.id, result, now_ms, event=event.id, expires_ms=expires_ms
+                )
+            )

@@ -1,0 +1,25 @@
+"""Builds the repairs of what earlier releases have stored wrongly."""
+
+from __future__ import annotations
+
+from veltrix.invoices.vat_repair import VatRepair
+from veltrix.invoices.wrong_invoices import WrongInvoices
+from veltrix.jobs.runner import JobRunner
+from veltrix.organizers.code_repairs import CodeRepairs
+from veltrix.server.wiring.foundation import Foundation
+
+
+class RepairParts:
+    def __init__(self, base: Foundation, jobs: JobRunner) -> None:
+        self.codes = CodeRepairs(
+            base.stores.reactions, base.signer, base.event_cache, base.submitter, base.system_commands
+        )
+        self.vat = VatRepair(
+            base.ports,
+            base.signer,
+            base.event_cache,
+            base.system_commands,
+            WrongInvoices(base.ports, base.signer, base.billing.reconciler),
+            base.stores.retries,
+            jobs.create_throttle,
+        )
