@@ -4,6 +4,7 @@ import asyncio
 from dataclasses import replace
 
 from tests.support.invoices.business import SELLER, TAXED_EVENT, register_buyer, request_invoice
+from tests.support.storage import serializing
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.ops.replay import without_vat_history
 
@@ -28,7 +29,8 @@ async def restart(platform, *, stores_vat=False):
     await platform.stop_processing()
     ledger.commit, ledger.load = commit, load
     if stores_vat:
-        del ledger.commit, ledger.load
+        del ledger.load
+        serializing(ledger)
     await platform.start_processing()
 
 

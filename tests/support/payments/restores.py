@@ -21,6 +21,7 @@ from tests.support.money_stories.snapshot import Books
 from tests.support.payments.refunds import cancel_as_attendee
 from tests.support.payments.shop import ONLINE_PAYMENT, create_held_order, start_online_payment
 from tests.support.platform import Platform, fast_settings, new_idempotency_key
+from tests.support.storage import serializing
 from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, MemoryMembers
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
@@ -220,6 +221,7 @@ class RestoredShop:
         self.platform._cluster = cluster
         for name, attributes in state.items():
             vars(getattr(self.platform, name)).update(attributes)
+        serializing(self.platform.ledger)  # the copied `commit` writes to the former ledger
 
     async def order(self, name, seats=1):
         return Buyer(*await create_held_order(self.platform, self.event, name, seats))
