@@ -22,10 +22,13 @@ from veltrix.domain.events.event import EventStatus, VatHistory
 from veltrix.domain.money.lost_vat import VatReconstruction
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Fix, Since
+from veltrix.invoices.bills import orders_of
+from veltrix.invoices.reconciler import InvoiceReconciler
 from veltrix.invoices.wrong_invoices import WrongInvoices
 from veltrix.jobs.due_work import DueWork, Retries, was_claimed_within
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import SystemCommands
+from veltrix.observability.logging import get_logger
 from veltrix.ports.paging import fact_pages, registration_pages
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
@@ -34,6 +37,7 @@ from veltrix.records.store import Record, RecordStore
 from veltrix.registrations.attendee_lookup import small_batches
 from veltrix.web.problems import Problem
 
+_log = get_logger("registration")
 _NO_ORGANIZER: Final = ""
 _NEVER: Final = 0
 
@@ -42,7 +46,8 @@ class RepairedVat(msgspec.Struct):
     """By how much the repair has changed an event's VAT."""
 
     report_minor: int
-    journal_minor: int
+    books_minor: int
+    """The change in sales without an invoice. The others change only with a new invoice."""
     currency: str
 
 
@@ -57,7 +62,7 @@ class VatRepair:
         signer: Signer,
         event_cache: EventCache,
         system_commands: SystemCommands,
-        wrong_invoices: WrongInvoices,
+        reconciler: InvoiceReconciler,
         retries: Retries,
         create_throttle: Callable[[], Throttle],
     ) -> None:
@@ -65,7 +70,8 @@ class VatRepair:
         self._clock = ports.clock
         self._event_cache = event_cache
         self._commands = system_commands
-        self.wrong_invoices = wrong_invoices
+        self._bills = reconciler.bills
+        self.wrong_invoices = WrongInvoices(ports, signer, reconciler)
         self._create_throttle = create_throttle
         self._requests = RecordStore(ports.documents, signer, ports.entropy, "vat_repair", int)
         self.results = RecordStore(ports.documents, signer, ports.entropy, "repaired_vat", RepairedVat)
@@ -111,6 +117,7 @@ class VatRepair:
                 for registration in page:
                     await self.wrong_invoices.inspect(registration)
                     await pause()
+        _log.info("vat_repaired", count=len(repaired))
 
     async def _affected_events(self, partition: int, pause: Throttle) -> set[str]:
         """Return the ids of the events that had a VAT history before it was reliably stored."""
@@ -127,15 +134,14 @@ class VatRepair:
     async def _repair_events(self, partition: int, event_ids: Collection[str], pause: Throttle) -> None:
         """Read the facts and repair the events. Sales go on, so repeat that until nothing is left to do."""
         events: dict[str, VatReconstruction] = {}
-        seq, rules_version, is_finished = 0, 1, False
+        seq, is_finished = 0, False
         while not is_finished:
             await self._queries.sync_reads()
             async for page in fact_pages(self._queries, partition, seq):
                 for numbered in page:
                     fact, seq = numbered.fact, numbered.seq
-                    rules_version = fact.rules_version or rules_version
                     if fact.event in events:
-                        events[fact.event].read(numbered, rules_version)
+                        events[fact.event].read(numbered)
                     elif fact.event in event_ids and fact.event_after:
                         events[fact.event] = VatReconstruction(fact.event_after)
                 await pause()
@@ -160,7 +166,7 @@ class VatRepair:
             return refusal is not Refusal.VERSION_CONFLICT
 
         if not reconstruction.is_restored:
-            await self._record_result(reconstruction)
+            await self._record_result(reconstruction, pause)
             await submit(reconstruction.restoration(), str(event.version))
             return False
         results: list[bool] = []
@@ -171,12 +177,20 @@ class VatRepair:
             await pause()
         return all(results)
 
-    async def _record_result(self, reconstruction: VatReconstruction) -> None:
+    async def _record_result(self, reconstruction: VatReconstruction, pause: Throttle) -> None:
         """Store the amounts for the organizer's task, while the wrong ones can still be read."""
         event, now_ms = reconstruction.event, self._clock.now_ms()
         view = await self._queries.event(event.id)
-        if view and any(differences := reconstruction.differences_minor(view.event)):
-            result = RepairedVat(*differences, event.spec.price_currency)
+        report_minor = reconstruction.report_difference_minor(view.event) if view else 0
+        books_minor = 0
+        for settlement, _ in reconstruction.settlements():
+            if registration := await self._queries.registration(settlement.registration):
+                for order in orders_of(registration):
+                    if not (await self._bills.load(registration, order)).documents:
+                        books_minor += reconstruction.paid_difference_minor(registration.id, order)
+            await pause()
+        if report_minor or books_minor:
+            result = RepairedVat(report_minor, books_minor, event.spec.price_currency)
             expires_ms = now_ms + limits.VAT_REPAIR_SHOWN_MS
             await self.results.add(
                 self.results.new(

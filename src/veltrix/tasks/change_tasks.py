@@ -42,7 +42,7 @@ class ChangeTaskFinder:
         async for record in self.vat_repair.results.scan(organizer):
             if self.clock.now_ms() < record.document.expires_ms:
                 result = record.value
-                values = result.currency, str(result.journal_minor)
+                values = result.currency, str(result.books_minor)
                 yield Task(TaskKind.REPAIRED_VAT, record.id, values=values, amount_minor=result.report_minor)
         for event_id, invoices in (await self.vat_repair.wrong_invoices.by_event(organizer)).items():
             yield Task(

@@ -81,20 +81,21 @@ def _unsupported_pair_remedy(task: Task, fmt: Formatter) -> str:
     return str(texts(fmt.language, "faults")[task.values[0]]["remedy"])
 
 
-def _signed_amount(minor: int, currency: str, fmt: Formatter) -> str:
-    return ("+" if minor > 0 else "") + fmt.money(minor, currency)
+def _more_or_less(minor: int, currency: str, fmt: Formatter) -> str:
+    words = texts(fmt.language, "console")["difference"]
+    return str(words["less" if minor < 0 else "more"].format(amount=fmt.money(abs(minor), currency)))
 
 
 def _vat_difference(task: Task, fmt: Formatter) -> str:
-    return _signed_amount(task.amount_minor, task.values[0], fmt)
+    return _more_or_less(task.amount_minor, task.values[0], fmt)
 
 
 def _repaired_amounts(task: Task, fmt: Formatter) -> str:
-    currency, journal_minor = task.values
+    currency, books_minor = task.values
     words = texts(fmt.language, "console")["tasks"][task.kind]
-    amounts = {"report": task.amount_minor, "journal": int(journal_minor)}
+    amounts = {"report": task.amount_minor, "books": int(books_minor)}
     return fmt.comma.join(
-        words[name].format(amount=_signed_amount(minor, currency, fmt))
+        words[name].format(amount=_more_or_less(minor, currency, fmt))
         for name, minor in amounts.items()
         if minor
     )
@@ -202,7 +203,7 @@ class TaskKind(StrEnum):
     NO_VAT = "no_vat", TaskSpec("/vat", Role.OWNER, urgent=True)
     # The update has repaired the VAT that release 1.1.0 had lost, and found invoices with wrong rates.
     REPAIRED_VAT = "repaired_vat", TaskSpec("/reports", detail=_repaired_amounts)
-    WRONG_INVOICES = "wrong_invoices", TaskSpec("/reissue-invoices", detail=_vat_difference)
+    WRONG_INVOICES = "wrong_invoices", TaskSpec("/reissue-invoices", urgent=True, detail=_vat_difference)
     # Test mode is on.
     PRACTICE = "practice", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, notify=Notify.NEVER)
     # The provider's key is a test key: nobody pays, but the tickets are valid.

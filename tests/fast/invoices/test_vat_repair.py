@@ -72,8 +72,8 @@ async def test_the_repair_names_its_amounts_and_leaves_the_invoices_to_the_organ
         assert await notices_of(platform) == notices
         assert await reported_tax(platform, event) == [3800]
         tasks = await vat_tasks(platform)
-        assert "+€22.43 in the report, +€11.21 in the journal" in tasks["repaired_vat"]
-        assert "+€11.21" in tasks["wrong_invoices"]
+        assert tasks["repaired_vat"].endswith("€22.43 more in the report")
+        assert "€11.21 more" in tasks["wrong_invoices"]
         await post_payment(platform, ada, 100)
         assert await invoiced_rates(platform, event) == [[1900], [700]]
 
@@ -83,6 +83,14 @@ async def test_the_repair_names_its_amounts_and_leaves_the_invoices_to_the_organ
         await asyncio.sleep(SETTLED_S)
         assert await invoiced_rates(platform, event) == [[1900], [700, 700, 1900]]
         assert list(await vat_tasks(platform)) == ["repaired_vat"]
+
+
+async def test_an_event_that_lost_nothing_gets_no_task():
+    async with invoicing_platform(rules_version=LOSING_RULES) as (platform, event):
+        await request_invoice(platform, (await register_buyer(platform, event))[0])
+        await change_vat(platform, event, 7, keep_sold_vat=True)
+        await update(platform)
+        assert (await vat_tasks(platform), await reported_tax(platform, event)) == ({}, [1900])
 
 
 async def test_an_invoice_that_is_issued_again_on_its_own_leaves_the_task():
@@ -105,7 +113,7 @@ async def test_the_invoices_of_a_correction_that_a_crash_has_lost_wait_for_the_o
         await asyncio.sleep(60)
         await update(platform)
         assert await invoiced_rates(platform, event) == [[1900]]
-        assert "−€11.21" in (await vat_tasks(platform))["wrong_invoices"]
+        assert "€11.21 less" in (await vat_tasks(platform))["wrong_invoices"]
         (await platform.organizer.post(f"/v1/events/{event}/reissue-invoices")).raise_for_status()
         await asyncio.sleep(SETTLED_S)
         assert await invoiced_rates(platform, event) == [[1900, 1900, 700]]
@@ -133,7 +141,7 @@ async def test_a_closed_month_stays_and_the_open_month_gets_the_correction_of_a_
         assert (await shop.get(f"/v1/events/{shop.event}"))["status"] == "ended"
         assert (await books("2031-03"), await books("2031-04")) == ({7: 11900}, {7: -11900, 19: 11900})
         assert (await shop.get("/v1/journal"))["items"][: len(rows)] == rows
-        assert "repaired_vat" in await shop.tasks()
+        assert "€11.21 more in the books" in (await vat_tasks(platform))["repaired_vat"]
 
 
 @pytest.mark.parametrize("command", [b"restore_vat", b"settle_account"])
@@ -157,7 +165,7 @@ async def test_a_disturbed_repair_finishes_with_the_same_amounts(command, distur
         await asyncio.sleep(60)
         assert platform.log.append == append
         assert await charged_rates(platform, event) == [[((1900, 1),)]] * 2
-        assert "+€22.43" in (await vat_tasks(platform))["repaired_vat"]
+        assert "€22.43 more" in (await vat_tasks(platform))["repaired_vat"]
         await assert_audit_passes(platform)
 
 
@@ -202,14 +210,12 @@ async def play_sale(platform, event, random, *, loses_vat):
 
 
 @pytest.mark.parametrize("seed", range(12))
-async def test_a_repaired_sale_has_the_vat_of_one_that_lost_nothing(seed):
-    options = {"rules_version": LOSING_RULES, "pools": [{"key": "main", "capacity": 100}]}
+async def test_a_repaired_sale_has_the_vat_of_the_same_sale_under_the_newest_rules(seed):
+    options = {"pools": [{"key": "main", "capacity": 100}]}
     async with invoicing_platform(SELLER, **options) as (platform, event):
         await play_sale(platform, event, Random(seed), loses_vat=False)
         expected = await charged_rates(platform, event), await reported_tax(platform, event)
-        await update(platform)
-        assert await vat_tasks(platform) == {}
-    async with invoicing_platform(SELLER, **options) as (platform, event):
+    async with invoicing_platform(SELLER, LOSING_RULES, **options) as (platform, event):
         await play_sale(platform, event, Random(seed), loses_vat=True)
         await assert_audit_passes(platform)
         invoices = await invoiced_rates(platform, event)

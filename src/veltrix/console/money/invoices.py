@@ -74,7 +74,7 @@ class InvoicePages:
     @console_form("/events/{event}/reissue-invoices", "reissueInvoices", Scope.WRITE)
     async def reissue(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         await visitor.api.post(f"/v1/events/{visitor.event_id}/reissue-invoices", key=fields.get("key", ""))
-        return visitor.redirect(f"/console/events/{visitor.event_id}", "invoices_reissued")
+        return visitor.redirect(payments_page(visitor), "invoices_reissued")
 
     @console_page("GET", "/events/{event}/invoice-numbers", "invoiceNumbers", Scope.WRITE)
     async def numbers(self, visitor: Visitor) -> HttpResponse:

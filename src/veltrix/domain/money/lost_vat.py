@@ -4,6 +4,8 @@ Release 1.1.0 did not store `Event.vat`, so after a restart, the next change of 
 current rates. The facts still show each change of VAT with the organizer's choice, and the rates at which
 each ticket was first charged. A ticket that came from another date counts as sold on its arrival, as on its
 invoice.
+
+Corrections are applied with `Fix.VAT_KEEPS_SPLIT`, so the splits that they changed in 1.1.0 return too.
 """
 
 from __future__ import annotations
@@ -12,10 +14,8 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from msgspec.structs import replace as replace_fields
-
 from veltrix.domain import limits
-from veltrix.domain.accounts.account import Account, Pot, Rates, TicketCharge
+from veltrix.domain.accounts.account import Account, Pot, Rates
 from veltrix.domain.accounts.amounts import split_proportionally
 from veltrix.domain.commands import RestoreVat, SettleAccount
 from veltrix.domain.events.event import Event, EventStatus, TicketType, VatHistory
@@ -24,7 +24,6 @@ from veltrix.domain.money.allocation import rates_of
 from veltrix.domain.money.invoicing import tax_in
 from veltrix.domain.money.vat import history_after, type_as_sold, with_corrected_rates, with_rates
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules_versions import Fix
 
 
 @dataclass(slots=True)
@@ -49,13 +48,13 @@ class VatReconstruction:
         self._transferred: dict[str, Rates] = {}
         """The rates of the tickets that the last fact has transferred, by ticket type."""
 
-    def read(self, numbered: NumberedFact, rules_version: int) -> None:
+    def read(self, numbered: NumberedFact) -> None:
         fact = numbered.fact
         if fact.registration and fact.registration.account:
             self._read_sale(fact.kind, fact.registration, fact.registration.account)
         elif fact.event_after:
             self.is_restored |= (fact.kind, fact.reason) == (FactKind.EVENT_CHANGED, VAT_RESTORED)
-            self._read_event(fact.event_after, numbered.log_time_ms, rules_version)
+            self._read_event(fact.event_after, numbered.log_time_ms)
 
     def restoration(self) -> RestoreVat:
         """Return the command that stores the history.
@@ -64,7 +63,8 @@ class VatReconstruction:
         """
         history = self.event.vat
         kept = tuple(map(_only_vat, history.kept[: limits.KEPT_VAT_VERSIONS_MAX]))
-        return RestoreVat(replace(history, kept=kept, corrected=()), self.event.version)
+        splits = tuple((rates, _only_vat(version)) for rates, version in history.splits)
+        return RestoreVat(replace(history, kept=kept, splits=splits, corrected=()), self.event.version)
 
     def settlements(self) -> list[tuple[SettleAccount, int]]:
         """Return a command for each registration with wrong rates, and the version that it is meant for."""
@@ -74,29 +74,26 @@ class VatReconstruction:
             if sale.right != sale.stored
         ]
 
-    def differences_minor(self, stored_event: Event) -> tuple[int, int]:
-        """Return by how much the repair changes the VAT in the event's report, and in the journal."""
+    def report_difference_minor(self, stored_event: Event) -> int:
+        """Return by how much the repair changes the VAT in the event's report."""
         sales = [sale for sale in self._sales.values() if not sale.is_test_mode]
-        stored = [charge for sale in sales for charge in sale.stored.without_test_payments().charges]
-        right = [charge for sale in sales for charge in sale.right.without_test_payments().charges]
-        return _reported_tax(self.event, right) - _reported_tax(stored_event, stored), _tax(right) - _tax(
-            stored
-        )
+        right_minor = _reported_tax(self.event, (sale.right for sale in sales))
+        return right_minor - _reported_tax(stored_event, (sale.stored for sale in sales))
 
-    def _read_event(self, after: Event, now_ms: int, rules_version: int) -> None:
+    def paid_difference_minor(self, registration_id: str, order: str) -> int:
+        """Return by how much the repair changes the VAT in what an order has paid for a registration."""
+        sale = self._sales[registration_id]
+        return 0 if sale.is_test_mode else _paid_tax(sale.right, order) - _paid_tax(sale.stored, order)
+
+    def _read_event(self, after: Event, now_ms: int) -> None:
         before, history = self.event, self.event.vat
         # Edits of a draft enter its history only on request.
         is_ignored = before.status is EventStatus.DRAFT and after.vat == self._recorded_history
         if self.is_restored:
             history = after.vat
         elif after.vat != VatHistory() and not is_ignored:
-            history = history_after(
-                before,
-                after.spec,
-                now_ms,
-                keeps_sold=after.vat.last_change_kept,
-                keeps_splits=rules_version >= Fix.VAT_KEEPS_SPLIT.since,
-            )
+            keeps_sold = after.vat.last_change_kept
+            history = history_after(before, after.spec, now_ms, keeps_sold=keeps_sold, keeps_splits=True)
         self.event, self._recorded_history = replace(after, vat=history), after.vat
         if after.spec.categories != before.spec.categories:
             for sale in self._sales.values():
@@ -134,16 +131,26 @@ def _rates_by_ticket(account: Account) -> tuple[tuple[int, Rates], ...]:
     return tuple({charge.seat: charge.rates for charge in account.charges}.items())
 
 
-def _reported_tax(event: Event, charges: Iterable[TicketCharge]) -> int:
+def _reported_tax(event: Event, accounts: Iterable[Account]) -> int:
     return _tax(
-        replace_fields(charge, rates=rates_of(type_as_sold(event, ticket_type, charge.rates)))
-        for charge in charges
+        (charge.amount_minor, rates_of(type_as_sold(event, ticket_type, charge.rates)))
+        for account in accounts
+        for charge in account.without_test_payments().charges
         if charge.pot is Pot.PRICE and (ticket_type := event.spec.ticket_type(charge.category))
     )
 
 
-def _tax(charges: Iterable[TicketCharge]) -> int:
+def _paid_tax(account: Account, order: str) -> int:
+    rates = dict(_rates_by_ticket(account))
+    return _tax(
+        (funds.amount_minor, rates[funds.seat])
+        for funds in account.without_test_payments().funds
+        if funds.order == order and funds.seat in rates
+    )
+
+
+def _tax(amounts: Iterable[tuple[int, Rates]]) -> int:
     gross = Counter[int]()
-    for charge in charges:
-        gross.update(split_proportionally(charge.amount_minor, dict(charge.rates)))
+    for amount_minor, rates in amounts:
+        gross.update(split_proportionally(amount_minor, dict(rates)))
     return sum(tax_in(gross_minor, tax_bp) for tax_bp, gross_minor in gross.items())

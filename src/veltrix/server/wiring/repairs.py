@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from veltrix.invoices.vat_repair import VatRepair
-from veltrix.invoices.wrong_invoices import WrongInvoices
 from veltrix.jobs.runner import JobRunner
 from veltrix.organizers.code_repairs import CodeRepairs
 from veltrix.server.wiring.foundation import Foundation
@@ -19,7 +18,7 @@ class RepairParts:
             base.signer,
             base.event_cache,
             base.system_commands,
-            WrongInvoices(base.ports, base.signer, base.billing.reconciler),
+            base.billing.reconciler,
             base.stores.retries,
             jobs.create_throttle,
         )
