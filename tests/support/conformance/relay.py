@@ -11,8 +11,7 @@ class Relay:
     """A TCP proxy. `cut` aborts and refuses connections, and `mute` keeps them open but forwards nothing."""
 
     def __init__(self, target: str) -> None:
-        host, _, port = target.rpartition(":")
-        self._target = (host, int(port))
+        self.redirect(target)
         self._server: asyncio.Server | None = None
         self._writers: set[asyncio.StreamWriter] = set()
         self._forwarding = asyncio.Event()
@@ -23,6 +22,11 @@ class Relay:
     async def start(self) -> None:
         self._server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
         self.address = f"127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
+
+    def redirect(self, target: str) -> None:
+        """Forward new connections to `target`. Open ones stay as they are."""
+        host, _, port = target.rpartition(":")
+        self._target = (host, int(port))
 
     def cut(self) -> None:
         """Abort all connections, and refuse new ones."""

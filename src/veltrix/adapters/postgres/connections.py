@@ -12,7 +12,7 @@ import socket
 import sys
 from collections.abc import Collection, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -29,7 +29,11 @@ else:
 
 Address = tuple[str, int]
 TIMEOUT_MESSAGE: Final = "did not answer in time"
+BARRIER: Final = "SELECT pg_logical_emit_message(true, 'veltrix barrier', '')"
+"""A commit that changes no data. A former primary cannot replicate it."""
 _RETRY_S: Final = 0.1
+_SINGLE_ADDRESS_KEPT_S: Final = 1.0
+"""How long a connection to a standby is kept if there is only one address, which may move to the primary."""
 
 # Returns (is a standby, system identifier, timeline). The timeline is the first eight hex digits of the
 # current WAL file's name, or 0 on a standby.
@@ -63,7 +67,7 @@ class NotPrimary(Exception):
     """The server answers, but is a standby or a former primary."""
 
 
-_TRANSIENT_ERRORS: Final = (
+TRANSIENT_ERRORS: Final = (
     NotPrimary,
     OSError,
     asyncpg.PostgresConnectionError,
@@ -81,6 +85,16 @@ class NonCancellingConnection(Connection):
         self.terminate()
 
 
+class Stopwatch:
+    """Measures seconds since it was created."""
+
+    def __init__(self) -> None:
+        self._started_s = monotonic()
+
+    def seconds(self) -> float:
+        return monotonic() - self._started_s
+
+
 @dataclass(slots=True, eq=False)
 class Link:
     """A connection to a server, with the state that the pool keeps about it.
@@ -95,6 +109,8 @@ class Link:
     generation: int = 0
     server_warning: str = ""
     last_call_s: float = 0
+    running_call: Stopwatch | None = None
+    age: Stopwatch = field(default_factory=Stopwatch)
 
     def drop(self) -> None:
         """Close the socket at once, without asking the server to cancel what it is doing."""
@@ -130,19 +146,29 @@ class Logins:
         await asyncio.wait([login], timeout=self.settings.connect_timeout_s)
         if not login.done():
             raise TimeoutError
-        link = self._tasks.pop(address).result()
+        if self._tasks.pop(address).cancelled():
+            raise ConnectionAbortedError("the primary has changed")
+        link = login.result()
         if link.connection.is_closed():
             raise ConnectionResetError("the server has closed the connection")
         try:
             async with asyncio.timeout(self.settings.connect_timeout_s):
                 await require_primary(link, min_recency)
         except NotPrimary:
-            self._tasks[address] = login
+            if len(self.settings.hosts) == 1 and link.age.seconds() > _SINGLE_ADDRESS_KEPT_S:
+                link.drop()
+            else:
+                self._tasks[address] = login
             raise
         except BaseException:
             link.drop()
             raise
         return link
+
+    def abort(self) -> None:
+        """End the unfinished logins, so that nobody goes on waiting for a lost server."""
+        for login in self._tasks.values():
+            login.cancel()
 
     async def aclose(self) -> None:
         """End all logins and connections that were not taken."""
@@ -176,7 +202,7 @@ async def open_link(settings: PostgresSettings, session: str, address: Address) 
         setup = "".join(f"SET {name} = '{value}';" for name, value in settings.session_settings().items())
         # A pooler reports a fake process id at login, which differs from the real backend's.
         is_pooled = f"pg_backend_pid() <> {connection.get_server_pid()}"
-        if await _is_true(connection, is_pooled, setup):
+        if await is_true(connection, is_pooled, setup):
             await _require_session_pooling(link, settings, session)
     except BaseException:
         link.drop()
@@ -199,7 +225,7 @@ async def _connection(settings: PostgresSettings, session: str, address: Address
     )
 
 
-async def _is_true(connection: Connection, condition: str, setup: str = "") -> bool:
+async def is_true(connection: Connection, condition: str, setup: str = "") -> bool:
     """Run `setup` and test a condition, without a prepared statement, which a pooler could lose."""
     return await connection.execute(f"{setup} SELECT WHERE {condition}") == "SELECT 1"
 
@@ -211,7 +237,7 @@ async def _require_session_pooling(link: Link, settings: PostgresSettings, sessi
     other = await _connection(settings, session, link.address)
     try:
         await link.connection.execute(f"SET veltrix.session = '{mark}'")
-        if not await _is_true(link.connection, is_marked) or await _is_true(other, is_marked):
+        if not await is_true(link.connection, is_marked) or await is_true(other, is_marked):
             raise Mismatch(
                 f"{link.address[0]}:{link.address[1]} is a pooler in transaction or statement mode, which "
                 "loses timeouts, locks and prepared statements; set its pool_mode to session, or name "
@@ -240,7 +266,7 @@ async def require_primary(link: Link, min_recency: Recency) -> None:
             "back to it on purpose, restart this process"
         )
     if link.recency < min_recency:
-        raise NotPrimary(f"{host} is not the primary any more")
+        raise NotPrimary(f"{host} is not the primary any more; if you restored it, restart this process")
 
 
 async def find_primary(
@@ -311,20 +337,10 @@ async def _wait_until_primary(
     while True:
         try:
             return await logins.take_primary(address, min_recency)
-        except _TRANSIENT_ERRORS:
+        except TRANSIENT_ERRORS:
             if monotonic() + _RETRY_S > deadline_s:
                 raise
         await asyncio.sleep(_RETRY_S)
-
-
-class Stopwatch:
-    """Measures seconds since it was created."""
-
-    def __init__(self) -> None:
-        self._started_s = monotonic()
-
-    def seconds(self) -> float:
-        return monotonic() - self._started_s
 
 
 def _describe_error(error: BaseException) -> str:

@@ -33,7 +33,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Entry, Registration, listed_draw_entries
 from veltrix.domain.outcomes import Decision
 from veltrix.encoding.wire import PENDING_DRAW, decode_fact
-from veltrix.ports.errors import OutcomeUnknown, Unavailable
+from veltrix.ports.errors import Unavailable
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead
 from veltrix.ports.queries import EventView, Filter, Mention, pool_views
@@ -177,7 +177,6 @@ SELECT "offset", detail FROM ledger.decisions WHERE partition = $1 AND outcome =
 """
 # Writes a message to the write-ahead log, so the commit waits for the standbys like any other, but no table
 # grows. (A transaction that only gets an id would not wait.)
-_BARRIER: Final = "SELECT pg_logical_emit_message(true, 'veltrix barrier', '')"
 # Rows for comparison with other stores: every adapter returns tables and keys in this order.
 _CANONICAL_ROW_QUERIES: Final[tuple[tuple[str, str], ...]] = (
     (
@@ -345,10 +344,7 @@ class PostgresQueries:
     async def sync_reads(self) -> None:
         """Confirm that the server is the primary by a commit, which a former primary cannot replicate."""
         self._check_open()
-        try:
-            await self._postgres.write(lambda connection: connection.fetchval(_BARRIER))
-        except OutcomeUnknown as error:
-            raise Unavailable(f"the server cannot confirm that it is still the primary: {error}") from error
+        await self._postgres.fetch_confirmed()
 
     async def rows(self) -> AsyncGenerator[tuple[str, tuple[object, ...]], None]:
         """Yield every row in canonical form, from one snapshot, through a server-side cursor."""

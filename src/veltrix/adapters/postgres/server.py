@@ -9,7 +9,6 @@ pool closes the socket instead, which does not interrupt the server's wait for t
 from __future__ import annotations
 
 import asyncio
-import logging
 import os
 import random
 from collections import deque
@@ -18,7 +17,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, TypeVar
 
 from veltrix.adapters.postgres.connections import (
-    ANY_RECENCY,
+    BARRIER,
     TIMEOUT_MESSAGE,
     Address,
     Connection,
@@ -30,12 +29,12 @@ from veltrix.adapters.postgres.connections import (
 )
 from veltrix.adapters.postgres.errors import is_connection_lost, port_error
 from veltrix.adapters.postgres.meters import NullMeters, PostgresMeters
+from veltrix.adapters.postgres.primary_watch import watch_of
 from veltrix.adapters.postgres.settings import APPLICATION_NAME_MAX_CHARS, PostgresSettings
 from veltrix.domain import limits
 from veltrix.ports.client_statistics import PoolFigures
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
-_log = logging.getLogger(__name__)
 T = TypeVar("T")
 Work = Callable[[Connection], Awaitable[T]]
 
@@ -67,8 +66,7 @@ class Postgres:
         """All open connections of the pool. A `Link` wraps one connection."""
         self._logins = Logins(settings, self.session)
         self._primary: Address | None = None
-        self._recency = ANY_RECENCY
-        """How recent the newest known primary is. A server with a lower value is a former primary."""
+        self._watch = watch_of(settings)
         self._generation = 0
         """Rises when a connection is lost. Connections of earlier generations are not reused."""
         self._requests: deque[asyncio.Future[Link]] = deque()
@@ -76,7 +74,6 @@ class Postgres:
         self._connecting: asyncio.Task[None] | None = None
         self._waiting = 0
         self._failovers = 0
-        self._last_primary: Address | None = None
         self._consecutive_failures = 0
         self._last_search_error = ""
         self._since_answer: Stopwatch | None = None
@@ -132,6 +129,21 @@ class Postgres:
                     await asyncio.wait([task])
             raise
 
+    async def fetch_confirmed(self, *query: Any) -> list[Any]:
+        """Prove by a commit that the server is still the primary, and then run the query there, if any.
+
+        Raises `Unavailable`.
+        """
+
+        async def confirm(connection: Connection) -> list[Any]:
+            await connection.fetchval(BARRIER)
+            return await connection.fetch(*query) if query else []
+
+        try:
+            return await self.write(confirm)
+        except OutcomeUnknown as error:
+            raise Unavailable(f"the server cannot confirm that it is still the primary: {error}") from error
+
     @asynccontextmanager
     async def snapshot(self) -> AsyncIterator[Link]:
         """Yield a connection in a read-only snapshot, for a long scan. Use `with_timeout` for its queries."""
@@ -166,7 +178,23 @@ class Postgres:
         for link in list(self._links):
             self._discard(link)
         self._idle.clear()
+        await self._watch.leave(self)
         await self._logins.aclose()
+
+    def is_stalled(self) -> bool:
+        """Return whether a call is slow, or waits for a connection."""
+        calls = (link.running_call for link in self._links)
+        return bool(self._requests) or any(call and call.seconds() >= SLOW_CALL_S for call in calls)
+
+    def leave_primary(self) -> None:
+        """Close all connections after a failover, which ends the calls that wait for the former primary."""
+        self._failovers += 1
+        self._generation += 1
+        self._primary = None
+        self._logins.abort()
+        self._idle.clear()
+        for link in list(self._links):
+            self._discard(link)
 
     def _submit(self, work: Work[T], *, writing: bool) -> tuple[asyncio.Future[T], asyncio.Task[None]]:
         """Run `work` in a task, and return a future for its result together with the task.
@@ -203,7 +231,7 @@ class Postgres:
         except Unavailable:
             self._meters.call_failed(unknown=False)
             raise
-        link.server_warning, waited_s = "", stopwatch.seconds()
+        link.server_warning, link.running_call, waited_s = "", stopwatch, stopwatch.seconds()
         timer = asyncio.get_running_loop().call_later(self.settings.answer_timeout_s, link.drop)
         try:
             if link.last_call_s >= SLOW_CALL_S:
@@ -216,7 +244,7 @@ class Postgres:
             raise translated from error
         finally:
             timer.cancel()
-            link.last_call_s = stopwatch.seconds() - waited_s
+            link.running_call, link.last_call_s = None, stopwatch.seconds() - waited_s
             self._release(link)
             self._meters.called(writing, waited_s, link.last_call_s)
         if writing and link.server_warning:
@@ -313,6 +341,11 @@ class Postgres:
             while self._requests:
                 stopwatch = Stopwatch()
                 link = await self._connect_to_known_primary() or await self._search_primary()
+                if link.recency < self._watch.recency:  # a newer primary was found during the login
+                    link.drop()
+                    continue
+                self._watch.join(self, link, self.settings)
+                self._primary = link.address
                 self._meters.connected(stopwatch.seconds())
                 link.generation = self._generation
                 self._links.append(link)
@@ -328,7 +361,7 @@ class Postgres:
         if primary is None:
             return None
         try:
-            return await self._logins.take_primary(primary, self._recency)
+            return await self._logins.take_primary(primary, self._watch.recency)
         except Exception as error:
             if isinstance(error, TimeoutError):
                 self._meters.connection_failed(timed_out=True)
@@ -344,27 +377,13 @@ class Postgres:
             pause_s = min(BACKOFF_MAX_S, BACKOFF_MIN_S * 2.0 ** min(self._consecutive_failures, 10))
             await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))  # noqa: S311 - jitter needs no secure randomness
         try:
-            link = await search_primary(self._logins, self._addresses, self._recency)
+            link = await search_primary(self._logins, self._addresses, self._watch.recency)
         except Unavailable as error:
             self._consecutive_failures += 1
+            self._watch.is_missing = True
             self._last_search_error = str(error)
             self._meters.connection_failed(TIMEOUT_MESSAGE in self._last_search_error)
             raise
         self._consecutive_failures = 0
         await self._logins.aclose()
-        self._record_primary(link)
         return link
-
-    def _record_primary(self, link: Link) -> None:
-        """Remember the primary. After a failover, end the calls that still wait for the former one."""
-        if self._last_primary is not None and link.recency > self._recency:
-            self._failovers += 1
-            self._generation += 1
-            self._idle.clear()
-            for former in list(self._links):
-                self._discard(former)
-            _log.warning(
-                "failover: the primary is %s:%d, on time line %d", *link.address, link.recency.timeline
-            )
-        self._last_primary = link.address
-        self._primary, self._recency = link.address, max(self._recency, link.recency)

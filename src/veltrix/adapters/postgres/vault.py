@@ -17,7 +17,7 @@ from __future__ import annotations
 import hashlib
 import os
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Any, Final
 from uuid import UUID
 
 from veltrix.adapters.postgres.connections import find_primary
@@ -73,20 +73,12 @@ class PostgresVault:
         ]
 
     async def keys(self, key_ids: Sequence[str]) -> dict[str, bytes]:
-        self._check_open()
-        ids = _uuids(key_ids)
-        if not ids:
-            return {}
-        rows = await self._postgres.read(lambda connection: connection.fetch(_KEYS, ids))
+        rows = await self._find(_KEYS, key_ids)
         return {KEY + key_id.hex: key for key_id, key in rows}
 
     async def existing(self, key_ids: Sequence[str]) -> set[str]:
         """Return the ids of the keys that still exist. The processing role may read ids, but not keys."""
-        self._check_open()
-        ids = _uuids(key_ids)
-        if not ids:
-            return set()
-        rows = await self._postgres.read(lambda connection: connection.fetch(_EXISTING, ids))
+        rows = await self._find(_EXISTING, key_ids)
         return {KEY + key_id.hex for (key_id,) in rows}
 
     async def destroy(self, key_ids: Sequence[str]) -> None:
@@ -116,6 +108,13 @@ class PostgresVault:
     async def close(self) -> None:
         """Accept no more calls. The connections belong to `Postgres`."""
         self._closed = True
+
+    async def _find(self, query: str, key_ids: Sequence[str]) -> list[Any]:
+        """Return the keys' rows. A missing key counts as erased, so only a confirmed primary may omit one."""
+        self._check_open()
+        ids = _uuids(key_ids)
+        rows = await self._postgres.read(lambda connection: connection.fetch(query, ids)) if ids else []
+        return rows if len(rows) == len(ids) else await self._postgres.fetch_confirmed(query, ids)
 
     def _check_open(self) -> None:
         if self._closed:

@@ -327,7 +327,7 @@ def _check_timeouts(config: Config) -> Iterator[Finding]:
             "statement_timeout",
             "postgres.statement_timeout",
             f"{postgres.statement_timeout_s:g} s",
-            "after a failover, a process waits this long before it looks for the new primary",
+            "until a standby is promoted, each call to a lost primary waits this long",
             'set it to "5 s"',
         )
     if etcd.call_timeout_s * 2 > etcd.lease_ttl_s:

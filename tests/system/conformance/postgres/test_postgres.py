@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import signal
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
@@ -34,7 +33,8 @@ from tests.support.conformance.postgres_faults import (
     waiting_commits,
     without_standby,
 )
-from tests.support.engines import PostgresServer, directory_for, free_port, running
+from tests.support.conformance.replicated_postgres import standby_of
+from tests.support.engines import PostgresServer
 from tests.support.platform import FastPollingLog, Platform, fast_settings, running_platform
 from veltrix.adapters.memory import MemoryCluster, MemoryVault
 from veltrix.adapters.postgres import Postgres, PostgresLedger, queries
@@ -43,9 +43,7 @@ from veltrix.adapters.postgres.roles import PROCESSING, REGISTRATION
 from veltrix.adapters.postgres.server import SLOW_CALL_S
 from veltrix.adapters.postgres.tables import PostgresTables
 from veltrix.adapters.sql.documents import SqlDocuments
-from veltrix.lab.cluster.postgres import start_command
-from veltrix.lab.cluster.tools import Tools, unprivileged_account
-from veltrix.ops.cluster_files.postgres import PostgresNode
+from veltrix.lab.cluster.tools import Tools
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Changes, Term
 
@@ -397,35 +395,8 @@ async def test_connections_terminated_by_the_server_are_replaced(
 @pytest.fixture
 async def standby(server: PostgresServer, engine_tools: Tools) -> AsyncIterator[PostgresServer]:
     """A streaming replica of the server."""
-    with directory_for("standby") as directory:
-        account = unprivileged_account()
-        account.chown(directory)
-        node = PostgresNode("standby", "127.0.0.1", free_port(), directory)
-        backup_command = [
-            str(engine_tools.postgres("pg_basebackup")),
-            "--pgdata",
-            str(node.data),
-            "--write-recovery-conf",
-        ]
-        source_options = ["--host", server.host, "--port", str(server.port), "--username", server.superuser]
-        command = account.wrap_command(
-            [*backup_command, *source_options, "--checkpoint=fast", "--no-sync", "--wal-method=stream"]
-        )
-        copying = await asyncio.create_subprocess_exec(*command, cwd=directory)
-        assert await copying.wait() == 0
-        start = account.wrap_command(start_command(engine_tools, node, {"fsync": "off"}))
-        with running(start, directory / "log", signal.SIGQUIT):
-            replica = PostgresServer(node.host, node.port, server.superuser)
-            await until(lambda: _accepts_connections(replica))
-            yield replica
-
-
-async def _accepts_connections(server: PostgresServer) -> bool:
-    try:
-        async with superuser(server):
-            return True
-    except (OSError, asyncpg.PostgresError):
-        return False
+    with standby_of(engine_tools, server) as replica:
+        yield replica
 
 
 async def test_standby_is_used_only_after_promotion_and_the_old_primary_never_again(

@@ -113,8 +113,8 @@ async def test_calls_to_a_lost_primary_end_together_when_its_successor_is_found(
             await until(lambda: observer.fetchval(all_hang))
             old_server.process.terminate()
             await until(lambda: refuses_logins(old.port))
-            assert await standby.fetchval("SELECT pg_promote()")
             assert pool.connections == (3, 3)
+            assert await standby.fetchval("SELECT pg_promote()")
 
             await pool.check()
 
