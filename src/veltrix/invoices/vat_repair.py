@@ -117,7 +117,7 @@ class VatRepair:
                 for registration in page:
                     await self.wrong_invoices.inspect(registration)
                     await pause()
-        _log.info("vat_repaired", count=len(repaired))
+        _log.info("vat_repaired")
 
     async def _affected_events(self, partition: int, pause: Throttle) -> set[str]:
         """Return the ids of the events that had a VAT history before it was reliably stored."""

@@ -30,7 +30,8 @@ else:
 Address = tuple[str, int]
 TIMEOUT_MESSAGE: Final = "did not answer in time"
 BARRIER: Final = "SELECT pg_logical_emit_message(true, 'veltrix barrier', '')"
-"""A commit that changes no data. A former primary cannot replicate it."""
+"""A commit that a former primary cannot replicate. It writes to the write-ahead log, so it waits for the
+standbys, but no table grows."""
 _RETRY_S: Final = 0.1
 _SINGLE_ADDRESS_KEPT_S: Final = 1.0
 """How long a connection to a standby is kept if there is only one address, which may move to the primary."""

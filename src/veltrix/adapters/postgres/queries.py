@@ -175,8 +175,6 @@ SELECT count(*) FROM ledger.registrations WHERE event = $1 AND status = 'waitlis
 _QUARANTINED: Final = """
 SELECT "offset", detail FROM ledger.decisions WHERE partition = $1 AND outcome = 'quarantined'
 """
-# Writes a message to the write-ahead log, so the commit waits for the standbys like any other, but no table
-# grows. (A transaction that only gets an id would not wait.)
 # Rows for comparison with other stores: every adapter returns tables and keys in this order.
 _CANONICAL_ROW_QUERIES: Final[tuple[tuple[str, str], ...]] = (
     (
