@@ -185,6 +185,10 @@ mutants: $(DEV) ## plant every known bug, one at a time, and check that its own 
 stories: $(DEV) ## play random stories about money and check their laws (COUNT=200, JOBS=2; SEED=17: only that one; FAULT=restarts)
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.money_stories --jobs $(or $(JOBS),2) $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(FAULT),--fault $(FAULT))
 
+.PHONY: twins
+twins: $(DEV) ## play fresh stories on two installations and compare all they show (COUNT=20; SEED=17: only that one; TWIN=restart)
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.twins $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(TWIN),--twin $(TWIN))
+
 season: $(DEV) ## play six months of three organizers under faults (SEED=7: that season; COUNT=20: several; TRACE=1)
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.season $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(TRACE),--trace)
 

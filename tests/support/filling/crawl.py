@@ -6,6 +6,7 @@ import re
 from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from html import unescape
 from html.parser import HTMLParser
 from urllib.parse import parse_qsl, urljoin, urlsplit
 
@@ -17,6 +18,7 @@ _HIDDEN_TAGS = {"script", "style", "template"}
 _VERBATIM_TAGS = {"code", "pre", "textarea"}
 """Tags that contain user input or code rather than interface text."""
 _LINK_ATTRIBUTES = ("href", "src", "action", "formaction", "data-path")
+_LINK = re.compile(rf'\s(?:{"|".join(_LINK_ATTRIBUTES)})="([^"]+)"')
 _TEXT_ATTRIBUTES = ("alt", "aria-label", "content", "placeholder", "title")
 """Attributes that people see or hear."""
 METHOD_NOT_ALLOWED = 405
@@ -51,6 +53,11 @@ class Page(HTMLParser):
     def handle_data(self, data: str) -> None:
         if data.strip() and not _HIDDEN_TAGS & {*self._open_tags} and not _VERBATIM_TAGS & {*self._open_tags}:
             self.texts.append(" ".join(data.split()))
+
+
+def links_of(text: str) -> list[str]:
+    """Return `Page.links`, without the cost of parsing the page."""
+    return [unescape(link) for link in _LINK.findall(text)]
 
 
 @dataclass
@@ -112,12 +119,14 @@ class Crawler:
         return result
 
 
-def internal_links(links: Iterable[str], page: str) -> Iterator[tuple[str, str]]:
+def internal_links(
+    links: Iterable[str], page: str, host: str = "localhost:8080"
+) -> Iterator[tuple[str, str]]:
     """Yield each same-site link with its source page, except links to the page's translations."""
     for link in links:
-        parts = urlsplit(urljoin(f"http://localhost:8080{page}", link))
+        parts = urlsplit(urljoin(f"http://{host}{page}", link))
         is_translation = parts.path == urlsplit(page).path and "lang=" in parts.query
-        if parts.netloc == "localhost:8080" and not is_translation:
+        if parts.netloc == host and not is_translation:
             yield parts._replace(scheme="", netloc="", fragment="").geturl(), page
 
 

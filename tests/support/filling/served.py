@@ -88,10 +88,10 @@ async def moved_clock() -> AsyncIterator[AdjustableClock]:
         yield clock
 
 
-def config_of(directory: Path, extra_toml: str = "") -> Config:
+def config_of(directory: Path, extra_toml: str = "", url: str = URL) -> Config:
     """Write and load the configuration of a platform whose data is in `directory / "data"`."""
     file = directory / "veltrix.toml"
-    file.write_text(f'[http]\npublic_url = "{URL}"\n[data]\ndirectory = "{directory / "data"}"\n{extra_toml}')
+    file.write_text(f'[http]\npublic_url = "{url}"\n[data]\ndirectory = "{directory / "data"}"\n{extra_toml}')
     (directory / "data").mkdir(mode=0o700, exist_ok=True)
     return load(file, environ={"HOME": str(directory)}).config
 

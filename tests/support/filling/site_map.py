@@ -8,7 +8,6 @@ from email import policy
 from email.parser import Parser
 
 from tests.support.filling.platform import RemotePlatform
-from tests.support.filling.served import URL
 
 READERS = ("", "owner", "viewer", "door", "phone")
 """An anonymous visitor, three members with different roles, and a check-in phone."""
@@ -85,4 +84,4 @@ def _mailed_paths(platform: RemotePlatform) -> Iterator[str]:
     for _, text in sorted(platform.mails().items()):
         mail = Parser(policy=policy.default).parsestr(text)
         body = mail.get_body(("plain",))
-        yield from re.findall(rf"{re.escape(URL)}(/[^\s<>]+)", body.get_content())
+        yield from re.findall(rf"{re.escape(platform.public_url)}(/[^\s<>]+)", body.get_content())

@@ -55,7 +55,7 @@ def run_on_virtual_time(work: Coroutine) -> Any:
     with (
         wall_clock.for_test(fixed_date=True, virtual=True),
         patch.object(Writer, "_submit", _commit_without_thread),
-        patch.object(Database, "connect", partialmethod(_connect_without_fsync, Database.connect)),
+        patch.object(Database, "connect", partialmethod(connect_without_fsync, Database.connect)),
         patch("veltrix.app.notification.Processes", lambda _count: MemoryIsolation()),
         patch("veltrix.app.clocks._offset_s", lambda: 0.0),  # virtual time is no jump of the clock
         patch.multiple(limits, **dict.fromkeys(_WINDOWS, _WINDOW_SIZE)),
@@ -67,7 +67,7 @@ def run_on_virtual_time(work: Coroutine) -> Any:
         return runner.run(work)
 
 
-def _connect_without_fsync(database: Database, connect):
+def connect_without_fsync(database: Database, connect):
     connection = connect(database)
     connection.execute("PRAGMA synchronous = OFF")
     return connection

@@ -8,7 +8,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import httpx
 
-from tests.support.filling.crawl import Page, internal_links
+from tests.support.filling.crawl import internal_links, links_of
 from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.site_map import NOT_LINKED, READERS, is_api, start_paths
 from veltrix.web.routing import Router
@@ -22,9 +22,12 @@ def linked_routes(router: Router) -> set[str]:
 class PageSampler:
     """Opens each route once with each query parameter, and again while a route below it is missing."""
 
-    def __init__(self, router: Router, past_events: Collection[str]) -> None:
+    def __init__(
+        self, router: Router, past_events: Collection[str] = (), skipped: tuple[str, ...] = ()
+    ) -> None:
         self._router = router
         self._past_events = past_events
+        self._skipped = skipped
         self._unreached = linked_routes(router)
         self._parameters = set[tuple[str, str]]()
         self._paths = set[str]()
@@ -53,6 +56,8 @@ class PageSampler:
         route, values = self._router.find(parts.path)
         if "GET" not in route.operations or values.get("event") in self._past_events:
             return set()
+        if route.path.startswith(self._skipped):
+            return set()
         return {(route.path, name) for name in ("", *parse_qs(parts.query))}
 
     def _may_lead_further(self, path: str) -> bool:
@@ -73,5 +78,6 @@ class PageSampler:
         self._unreached.discard(self._router.find(path)[0].path)
         targets = [response.headers["location"]] if response.is_redirect else []
         if response.headers.get("content-type", "").startswith("text/html"):
-            targets += Page(response.text).links
-        self._links += [(client, target) for target, _ in internal_links(dict.fromkeys(targets), link)]
+            targets += links_of(response.text)
+        links = internal_links(dict.fromkeys(targets), link, client.base_url.netloc.decode())
+        self._links += [(client, target) for target, _ in links]

@@ -259,11 +259,11 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
     try:
         await player.set_up()
         if steps is None:
-            attempts = _random_steps(Random(f"steps {seed}"), story)
+            attempts = random_steps(Random(f"steps {seed}"), story)
         else:
             attempts = ((ACTIONS[step.action], Chooser(iter(step.choices))) for step in steps)
         for action, choose in attempts:
-            await _play_step(player, story, action, choose)
+            await play_step(player, story, action, choose)
             if story.violations:
                 return story
         unsettled_books = await _books_violations(transport)
@@ -287,7 +287,7 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
     return story
 
 
-def _random_steps(random: Random, story: Story) -> Iterator[tuple[Action, Chooser]]:
+def random_steps(random: Random, story: Story) -> Iterator[tuple[Action, Chooser]]:
     length = random.randint(9, 15)
     themes = [name for name in THEMES if name != "passes"]
     theme = "passes" if story.setup.kind == "pass" and random.random() < 0.7 else random.choice(themes)
@@ -324,7 +324,7 @@ def _random_steps(random: Random, story: Story) -> Iterator[tuple[Action, Choose
     yield LAST_STEP, Chooser(random)
 
 
-async def _play_step(player: Player, story: Story, action: Action, choose: Chooser) -> None:
+async def play_step(player: Player, story: Story, action: Action, choose: Chooser) -> None:
     before = player.snapshot
     player.responses.clear()
     try:

@@ -31,13 +31,13 @@ class StoryLoop(VirtualLoop):
 
 
 @contextmanager
-def virtual_time() -> Iterator[StoryLoop]:
+def virtual_time(loop: StoryLoop | None = None) -> Iterator[StoryLoop]:
     """Yield a virtual loop, and patch the process's clocks to follow it.
 
     Work that normally runs in threads or subprocesses runs on the loop. The patched names must exist in every
     compared version.
     """
-    loop = StoryLoop()
+    loop = loop or StoryLoop()
 
     def commit_at_once(writer, job, done) -> None:
         asyncio.get_running_loop().call_soon(done, job())

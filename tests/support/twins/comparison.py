@@ -1,0 +1,98 @@
+"""Compares the outputs of two installations, apart from ids and timestamps."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from difflib import SequenceMatcher
+from itertools import zip_longest
+from typing import Any
+
+from tests.support.released.behaviour.transcript import Transcript
+from tests.support.released.stored import Difference, ExpectedChange
+from tests.support.twins.outputs import Output
+
+MISSING = "(missing)"
+_MASKS = {
+    re.compile(r"\b(\d\d?:\d)\d\b"): r"\g<1>0",  # as in timestamps, 12:34 becomes 12:30
+    re.compile(r"(\d{8}T\d{3})\d{3}Z"): r"\g<1>000Z",  # the same in calendar files
+    re.compile(r"\d minutes? ago"): "0 minutes ago",
+    re.compile(r"(\?code=|name=code value=)[a-z0-9]{16}\b"): r"\1…",  # proves that a link came by mail
+    re.compile(r"(\bc\d+\.key=)[0-9a-f]{10}"): r"\1…",  # the hash of an access code's id
+    # The numbers of facts are ids too: two workers may append their commands in either order.
+    re.compile(r"^\d(-\d+(-\d+)?|\.\d+\.\d+)$"): "FACT",
+    re.compile(r"^SEQUENCE:[1-9]\d*$"): "SEQUENCE:FACT",
+}
+_SORTED_BY_TIME = re.compile(
+    r".*: GET (/v1/(audit-log|changes|facts|notices|registrations/\w+/history)|/console/(changes|webhooks))\b"
+)
+"""These lists merge concurrent work by its timestamps, so their order does not count."""
+
+
+class _Masks(Transcript):
+    """Also masks the ids and timestamps in pages, mails and calendar files."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._texts: dict[str, str] = {}
+
+    def masked(self, value: Any) -> Any:
+        if not isinstance(value, str):
+            return super().masked(value)
+        if value not in self._texts:
+            text = super().masked(value)
+            for pattern, mask in _MASKS.items():
+                text = pattern.sub(mask, text)
+            self._texts[value] = text
+        return self._texts[value]
+
+
+def differences(first: Sequence[Output], second: Sequence[Output]) -> Iterator[Difference]:
+    """Yield what differs, or what only one has. A difference's `before` is the value of the first."""
+    first_masks, second_masks = _Masks(), _Masks()
+    firsts, seconds = _by_label(first, first_masks), _by_label(second, second_masks)
+    for label in firsts | seconds:
+        one, other = firsts.get(label), seconds.get(label)
+        if one is None or other is None:
+            yield Difference(label, "", "", *(side.media_type if side else MISSING for side in (one, other)))
+        elif one != other:
+            yield from _changes(
+                label, "", first_masks.masked(one.content()), second_masks.masked(other.content())
+            )
+
+
+def unexplained(found: Iterable[Difference], rows: Sequence[ExpectedChange]) -> list[Difference]:
+    return [difference for difference in found if not any(row.explains(difference) for row in rows)]
+
+
+def unneeded(rows: Iterable[ExpectedChange], found: Sequence[Difference]) -> list[ExpectedChange]:
+    return [row for row in rows if not any(map(row.explains, found))]
+
+
+def _by_label(outputs: Iterable[Output], masks: Transcript) -> dict[str, Output]:
+    labelled, repeats = dict[str, Output](), Counter[str]()
+    for output in outputs:
+        label = masks.masked(output.label)
+        repeats[label] += 1
+        labelled[f"{label} #{repeats[label]}"] = output
+    return labelled
+
+
+def _changes(label: str, field: str, first: Any, second: Any) -> Iterator[Difference]:
+    """Unlike between releases, new fields and the order of lists count."""
+    if first == second:
+        return
+    if isinstance(first, dict) and isinstance(second, dict):
+        for name in first | second:
+            inner = f"{field}.{name}".lstrip(".")
+            yield from _changes(label, inner, first.get(name, MISSING), second.get(name, MISSING))
+    elif isinstance(first, list) and isinstance(second, list):
+        if _SORTED_BY_TIME.match(label):
+            first, second = sorted(first, key=repr), sorted(second, key=repr)
+        matcher = SequenceMatcher(None, list(map(repr, first)), list(map(repr, second)), autojunk=False)
+        for _, start, end, other_start, other_end in matcher.get_opcodes():
+            for pair in zip_longest(first[start:end], second[other_start:other_end], fillvalue=MISSING):
+                yield from _changes(label, f"{field}[]", *pair)
+    else:
+        yield Difference(label, field, "", first, second)

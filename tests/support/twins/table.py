@@ -1,0 +1,40 @@
+"""The twins, and the differences that each may have."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from tests.support.released.stored import ExpectedChange
+from tests.support.twins.comparison import MISSING
+from tests.support.twins.installation import Installation
+from tests.support.twins.restart import Restarting
+
+
+@dataclass(frozen=True)
+class Twin:
+    """Two installations that differ in one respect.
+
+    `seeds` are the stories of the tests, the cheapest first. Each row of `may_differ` must be needed by one
+    of them. A row's `path` matches an output's label, and its `field` a field or a heading of a page.
+    """
+
+    second: type[Installation]
+    seeds: tuple[int, ...]
+    may_differ: tuple[ExpectedChange, ...] = ()
+    first: type[Installation] = Installation
+
+
+TWINS = {
+    "restart": Twin(
+        Restarting,
+        seeds=(5045, 720004, 720008, 720011),
+        may_differ=(
+            ExpectedChange(
+                "A worker repeats an interrupted command, and a person's export lists all that is stored.",
+                field=r"body\.events\[\]\.decisions\[\]",
+                before=MISSING,
+                today=lambda decision: decision["outcome"] == "duplicate",
+            ),
+        ),
+    ),
+}
