@@ -588,6 +588,7 @@ WORK_SLEEP_MAX_S: Final = 60.0  # then a worker looks for due records even if no
 JOB_LEASE_S: Final = 20.0
 JOB_RENEW_S: Final = 5.0  # also how long a step goes on after somebody stopped the job
 JOB_TIME_SLICE_S: Final = 20.0  # after that, the next organizer has a turn
+JOB_CLOSE_S: Final = 2.0  # how long a stopping process waits for its running steps
 JOB_TURNS_MAX: Final = 500  # organizers whose turns a process remembers
 JOB_CRASHES_MAX: Final = 3  # process crashes during one step before the job backs off
 JOB_KEPT_DAYS: Final = 30

@@ -388,8 +388,13 @@ class JobRunner:
             await self._retries.due_times.sleep(KIND, self._wake)
 
     async def close(self) -> None:
-        """Cancel the running steps, and release their jobs to other processes."""
+        """Cancel the running steps, and release their jobs to other processes.
+
+        Steps first get a moment to finish, because a repeated step neither counts nor audits what is done.
+        """
         self._closing = True
+        if self._tasks:
+            await asyncio.wait(self._tasks.values(), timeout=limits.JOB_CLOSE_S)
         tasks = list(self._tasks.values())
         for task in tasks:
             task.cancel()
@@ -550,7 +555,8 @@ class JobRunner:
             return await self._save(record, job, JobStatus.PREVIEW)
         if isinstance(next_step, At):
             return await self._save(record, job, JobStatus.WAITING, due_ms=next_step.due_ms)
-        return await self._save(record, job, JobStatus.WAITING if is_last_in_slice else JobStatus.RUNNING)
+        is_last = is_last_in_slice or self._closing
+        return await self._save(record, job, JobStatus.WAITING if is_last else JobStatus.RUNNING)
 
     async def _renew_lease(self, record: Record[Job], context: AnyJobContext) -> Record[Job] | None:
         """Renew the lease during a long step, and publish the progress. None if another process has claimed

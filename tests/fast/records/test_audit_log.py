@@ -1,9 +1,11 @@
 """The audit log records the changes that organizers make."""
 
+import asyncio
 from contextlib import suppress
 
 from tests.support.console.browsing import running_console
 from tests.support.platform import order_body, running_platform
+from tests.support.restarts import restart_after
 from veltrix.domain import limits
 from veltrix.ports.documents import Selection
 from veltrix.ports.errors import Unavailable
@@ -115,3 +117,16 @@ async def test_dry_run_is_not_logged_but_dry_run_false_is():
         assert checked.status_code == 200, checked.text
         operations = [entry["operation"] for entry in await audit_entries(platform)]
         assert operations == ["closeEvent", "openEvent", "createEvent"]
+
+
+async def test_change_of_a_job_is_recorded_although_the_service_stops_before_its_decision():
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        ada = (await platform.register(event)).json()["registration"]["id"]
+        body = {"action": "cancel", "people": {"q": "ada"}}
+        job = (await platform.organizer.post(f"/v1/events/{event}/actions", json=body)).json()
+        await restart_after(platform, "cancel", platform.organizer.post(f"/v1/jobs/{job['id']}/begin"))
+        await asyncio.sleep(5)
+        assert (await platform.organizer.get(f"/v1/jobs/{job['id']}")).json()["counts"] == {"done": 1}
+        entries = await audit_entries(platform, registration=ada)
+        assert [entry["operation"] for entry in entries] == ["cancelRegistration"]
