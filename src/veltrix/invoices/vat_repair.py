@@ -8,7 +8,7 @@ invoices. Each part does only what is still missing, so an interrupted repair be
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from typing import Final
 
@@ -18,8 +18,11 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.commands import Command
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import EventStatus, VatHistory
+from veltrix.domain.events.event import EventStatus
+from veltrix.domain.facts import NumberedFact
+from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.lost_vat import VatReconstruction
+from veltrix.domain.money.lost_vat_survey import VatSurvey
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Fix, Since
 from veltrix.invoices.bills import orders_of
@@ -29,7 +32,7 @@ from veltrix.jobs.due_work import DueWork, Retries, was_claimed_within
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
-from veltrix.ports.paging import fact_pages, registration_pages
+from veltrix.ports.paging import all_registrations, fact_pages
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.fact_reader import Throttle
@@ -106,46 +109,44 @@ class VatRepair:
         heads = await self._queries.heads()
         if any(head.rules_version == Fix.VAT_CORRECTIONS.since for head in heads):
             return  # that partition requests the repair again
-        repaired: list[str] = []
-        for head in heads:
-            if event_ids := await self._affected_events(head.partition, pause):
-                await self._repair_events(head.partition, event_ids, pause)
-                repaired += sorted(event_ids)
-        # Invoices come last, because one invoice can cover dates in several partitions.
-        for event_id in repaired:
-            async for page in registration_pages(self._queries, Filter(event_id)):
-                for registration in page:
-                    await self.wrong_invoices.inspect(registration)
-                    await pause()
+        survey = VatSurvey()
+        async for fact in self._new_facts({head.partition: 0 for head in heads}, pause):
+            survey.read(fact)
+        await self._repair_events(survey, pause)
+        # Invoices come last, because one invoice can cover several dates.
+        for event_id in sorted(survey.affected_events):
+            async for registration in all_registrations(self._queries, Filter(event_id)):
+                await self.wrong_invoices.inspect(registration)
+                await pause()
         _log.info("vat_repaired")
 
-    async def _affected_events(self, partition: int, pause: Throttle) -> set[str]:
-        """Return the ids of the events that had a VAT history before it was reliably stored."""
-        event_ids: set[str] = set()
-        async for page in fact_pages(self._queries, partition):
-            for fact in (numbered.fact for numbered in page):
-                if (fact.rules_version or 0) >= Since.STORED_VAT:
-                    return event_ids
-                if fact.event_after and fact.event_after.vat != VatHistory():
-                    event_ids.add(fact.event)
-            await pause()
-        return event_ids
+    async def _new_facts(self, seqs: dict[int, int], pause: Throttle) -> AsyncIterator[NumberedFact]:
+        """Yield the facts after these sequence numbers, which are by partition, and advance the numbers."""
+        await self._queries.sync_reads()
+        for partition in sorted(seqs):
+            async for page in fact_pages(self._queries, partition, seqs[partition]):
+                for fact in page:
+                    yield fact
+                seqs[partition] = page[-1].seq
+                await pause()
 
-    async def _repair_events(self, partition: int, event_ids: Collection[str], pause: Throttle) -> None:
+    async def _repair_events(self, survey: VatSurvey, pause: Throttle) -> None:
         """Read the facts and repair the events. Sales go on, so repeat that until nothing is left to do."""
         events: dict[str, VatReconstruction] = {}
-        seq, is_finished = 0, False
-        while not is_finished:
-            await self._queries.sync_reads()
-            async for page in fact_pages(self._queries, partition, seq):
-                for numbered in page:
-                    fact, seq = numbered.fact, numbered.seq
-                    if fact.event in events:
-                        events[fact.event].read(numbered)
-                    elif fact.event in event_ids and fact.event_after:
-                        events[fact.event] = VatReconstruction(fact.event_after)
-                await pause()
-            is_finished = all([await self._advance(event, pause) for event in events.values()])
+        seqs = dict.fromkeys(map(partition_of, survey.affected_events), 0)
+        while True:
+            departures = dict(survey.departures)
+            async for numbered in self._new_facts(seqs, pause):
+                fact = numbered.fact
+                if fact.event in events:
+                    events[fact.event].read(numbered)
+                elif fact.event in survey.affected_events and fact.event_after:
+                    events[fact.event] = VatReconstruction(fact.event_after, survey)
+            if any(survey.departures[order] != rates for order, rates in departures.items()):
+                # Begin again, because those tickets' arrival may have been read before their departure.
+                events, seqs = {}, dict.fromkeys(seqs, 0)
+            elif all([await self._advance(event, pause) for event in events.values()]):
+                return
 
     async def _advance(self, reconstruction: VatReconstruction, pause: Throttle) -> bool:
         """Submit an event's next commands, and return whether the event is repaired."""

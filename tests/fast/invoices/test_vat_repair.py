@@ -1,6 +1,7 @@
 """Tests the repair of the VAT that release 1.1.0 lost at each restart."""
 
 import asyncio
+from itertools import pairwise
 from random import Random
 
 import pytest
@@ -25,7 +26,9 @@ from tests.support.invoices.lost_vat import (
 )
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import restorable_shop
-from tests.support.platform import new_idempotency_key, notices_of, running_platform
+from tests.support.platform import new_idempotency_key, notices_of, order_body, running_platform
+from tests.support.series.priced_dates import TIMES
+from tests.support.series.series import create_weekly_series, fetch_dates
 from veltrix.ops.audit import audit
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.queries import Filter
@@ -166,6 +169,68 @@ async def test_a_disturbed_repair_finishes_with_the_same_amounts(command, distur
         assert platform.log.append == append
         assert await charged_rates(platform, event) == [[((1900, 1),)]] * 2
         assert "€22.43 more" in (await vat_tasks(platform))["repaired_vat"]
+        await assert_audit_passes(platform)
+
+
+async def weekly_dates(platform):
+    """Return the path of a new series with tickets at 19%, and its dates."""
+    await asyncio.sleep(SETTLED_S)
+    await restart(platform)
+    series = await create_weekly_series(platform, event=await platform.open_event(**TIMES, **TAXED_EVENT))
+    return f"/v1/series/{series}", [date["event"] for date in await fetch_dates(platform, series)]
+
+
+async def change_series(platform, path, event, percent=None, **options):
+    """Change the rate from a date on. Without a `percent`, apply that date's edits to the later ones."""
+    patch = {"categories": [TAXED_EVENT["categories"][0] | {"tax_percent": percent}]} | options
+    body = {"event": event} | ({"patch": patch} if percent else {})
+    (await platform.organizer.post(f"{path}/changes", json=body)).raise_for_status()
+    await asyncio.sleep(30)
+
+
+@pytest.mark.parametrize(("corrections", "tax_minor"), [((), 1900), ((10, 7), 779)])
+async def test_later_dates_and_passes_get_the_choice_that_their_series_has_lost(corrections, tax_minor):
+    async with running_platform(rules_version=LOSING_RULES, partitions=3) as platform:
+        path, dates = await weekly_dates(platform)
+        offer = {"visits": 2, "months": 12, "price": {"amount_minor": 11900}}
+        sale = (await platform.organizer.post(f"{path}/cards", json=offer)).json()
+        await platform.register(sale["event"], order_body("Bo", 1, sale["offers"][0]["category"]))
+        await register_buyer(platform, dates[-1])
+        await change_vat(platform, dates[0], 7, keep_sold_vat=True)
+        await platform.service.stop()
+        await platform.start_registration()
+        await change_series(platform, path, dates[0])
+        for percent in corrections:
+            await change_series(platform, path, dates[0], percent)
+        for event in (dates[-1], sale["event"]):
+            assert await charged_rates(platform, event) == [[((700, 1),)]]
+
+        await update(platform)
+        for event in (dates[-1], sale["event"]):
+            assert await reported_tax(platform, event) == [tax_minor]
+
+
+async def test_a_ticket_gets_its_rate_back_after_several_changes_of_date():
+    async with running_platform(rules_version=LOSING_RULES, partitions=3) as platform:
+        path, dates = await weekly_dates(platform)
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        await request_invoice(platform, (await register_buyer(platform, dates[0]))[0])
+        await change_series(platform, path, dates[1], 7, keep_sold_vat=True)
+        await restart(platform)
+        for source, target in pairwise(dates):
+            (order,) = await orders(platform, source)
+            response = await platform.organizer.post(
+                f"/v1/registrations/{order.id}/other-dates",
+                json={"event": target},
+                headers={"idempotency-key": new_idempotency_key()},
+            )
+            assert response.is_success, response.text
+            await asyncio.sleep(SETTLED_S)
+        assert await charged_rates(platform, dates[-1]) == [[((700, 1),)]]
+
+        await update(platform)
+        assert await charged_rates(platform, dates[-1]) == [[((1900, 1),)]]
+        assert "1 invoice should be €11.21 more" in (await vat_tasks(platform))["wrong_invoices"]
         await assert_audit_passes(platform)
 
 

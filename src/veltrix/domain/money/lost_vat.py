@@ -2,8 +2,7 @@
 
 Release 1.1.0 did not store `Event.vat`, so after a restart, the next change of an order gave its tickets the
 current rates. The facts still show each change of VAT with the organizer's choice, and the rates at which
-each ticket was first charged. A ticket that came from another date counts as sold on its arrival, as on its
-invoice.
+each ticket was first charged.
 
 Corrections are applied with `Fix.VAT_KEEPS_SPLIT`, so the splits that they changed in 1.1.0 return too.
 """
@@ -11,17 +10,18 @@ Corrections are applied with `Fix.VAT_KEEPS_SPLIT`, so the splits that they chan
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from veltrix.domain import limits
-from veltrix.domain.accounts.account import Account, Pot, Rates
+from veltrix.domain.accounts.account import Account, Pot, Rates, TicketCharge
 from veltrix.domain.accounts.amounts import split_proportionally
 from veltrix.domain.commands import RestoreVat, SettleAccount
 from veltrix.domain.events.event import Event, EventStatus, TicketType, VatHistory
 from veltrix.domain.facts import VAT_RESTORED, FactKind, NumberedFact
 from veltrix.domain.money.allocation import rates_of
 from veltrix.domain.money.invoicing import tax_in
+from veltrix.domain.money.lost_vat_survey import TicketKey, VatSurvey, charges_by_key, rates_by_key
 from veltrix.domain.money.vat import history_after, type_as_sold, with_corrected_rates, with_rates
 from veltrix.domain.orders.registration import Registration
 
@@ -39,14 +39,15 @@ class _Sale:
 class VatReconstruction:
     """Reads all facts of one event in order, and provides the commands that repair the event."""
 
-    def __init__(self, created: Event) -> None:
+    def __init__(self, created: Event, survey: VatSurvey) -> None:
+        self._survey = survey
         self.event = created
         """The event with its complete history."""
         self.is_restored = False
         self._recorded_history = created.vat
         self._sales: dict[str, _Sale] = {}
-        self._transferred: dict[str, Rates] = {}
-        """The rates of the tickets that the last fact has transferred, by ticket type."""
+        self._transferred: dict[TicketKey, Rates] = {}
+        """The rates of the tickets that the last fact has transferred."""
 
     def read(self, numbered: NumberedFact) -> None:
         fact = numbered.fact
@@ -92,7 +93,9 @@ class VatReconstruction:
         if self.is_restored:
             history = after.vat
         elif after.vat != VatHistory() and not is_ignored:
-            keeps_sold = after.vat.last_change_kept
+            keeps_sold = (
+                after.vat.last_change_kept or (after.id, now_ms) in self._survey.unintended_corrections
+            )
             history = history_after(before, after.spec, now_ms, keeps_sold=keeps_sold, keeps_splits=True)
         self.event, self._recorded_history = replace(after, vat=history), after.vat
         if after.spec.categories != before.spec.categories:
@@ -101,22 +104,33 @@ class VatReconstruction:
 
     def _read_sale(self, kind: FactKind, order: Registration, account: Account) -> None:
         before = self._sales.get(order.id)
-        earlier = before.right.charges if before and before.right.origin == account.origin else ()
-        sold = {(charge.seat, charge.category): charge.rates for charge in earlier}
-        received = self._transferred if kind is FactKind.REGISTRATION_RECEIVED else {}
+        earlier = before.right if before else Account(account.order)
         rates = {
-            charge.seat: sold.get((charge.seat, charge.category))
-            or received.get(charge.category, charge.rates)
-            for charge in account.charges
+            charge.seat: charge.rates for charge in earlier.charges if _is_still_charged(charge, account)
         }
+        if kind is FactKind.REGISTRATION_RECEIVED:
+            rates = _on_arrival(account, self._transferred)
+        elif account.origin != earlier.origin:
+            rates = _on_arrival(account, self._survey.departures.get(account.origin, {}))
         right = with_corrected_rates(self.event, with_rates(account, rates))
         self._sales[order.id] = _Sale(order.version, order.is_test_mode, account, right)
         gone = {ticket.number for ticket in order.seats if ticket.passed_on}
-        self._transferred = {
-            charge.category: charge.rates
-            for charge in earlier
-            if charge.seat in gone and charge.pot is Pot.PRICE
-        }
+        self._transferred = rates_by_key(charge for charge in earlier.charges if charge.seat in gone)
+        if account.rebooked and account.rebooked != earlier.rebooked:
+            self._survey.departures[order.id] = rates_by_key(account.rebooked.charges) | rates_by_key(
+                earlier.charges
+            )
+
+
+def _is_still_charged(charge: TicketCharge, account: Account) -> bool:
+    return any((other.seat, other.category) == (charge.seat, charge.category) for other in account.charges)
+
+
+def _on_arrival(account: Account, brought: Mapping[TicketKey, Rates]) -> dict[int, Rates]:
+    """Return the rates that tickets have brought from another registration, by their new numbers."""
+    return {
+        charge.seat: brought[key] for key, charge in charges_by_key(account.charges).items() if key in brought
+    }
 
 
 def _only_vat(version: TicketType) -> TicketType:

@@ -1,0 +1,100 @@
+"""Finds the events whose VAT release 1.1.0 may have lost, and what passed between a series' dates.
+
+`lost_vat.py` then reconstructs each event. A series read the choice "only for later sales" from the lost
+history, so its passes and later dates could get a correction instead.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from functools import cached_property
+from typing import NamedTuple
+
+from veltrix.domain.accounts.account import Pot, Rates, TicketCharge
+from veltrix.domain.events.event import Event, SeriesAnnouncement, VatHistory
+from veltrix.domain.facts import NumberedFact
+from veltrix.domain.rules_versions import Since
+
+TicketKey = tuple[str, int]
+"""A ticket's type and its position among those of that type, which it keeps in another registration."""
+
+
+class _SeriesChange(NamedTuple):
+    """A change of VAT in a date of a series, or in the event that sells its passes."""
+
+    at_ms: int
+    is_correction: bool
+    event: str
+    is_copy: bool
+    sells_passes: bool
+    rates_bp: frozenset[int]
+
+    def repeats(self, first: _SeriesChange) -> bool:
+        has_same_rates = (
+            self.rates_bp <= first.rates_bp if self.sells_passes else self.rates_bp == first.rates_bp
+        )
+        return self.is_copy and has_same_rates
+
+
+class VatSurvey:
+    """Reads all facts, each partition's in order."""
+
+    def __init__(self) -> None:
+        self.affected_events: set[str] = set()
+        self.departures: dict[str, dict[TicketKey, Rates]] = {}
+        """The rates with which tickets left each registration for another date. Reconstructions fix them."""
+        self._storing_partitions: set[int] = set()
+        self._changes_by_series = defaultdict[str, dict[tuple[str, int], _SeriesChange]](dict)
+
+    def read(self, numbered: NumberedFact) -> None:
+        fact = numbered.fact
+        if (fact.rules_version or 0) >= Since.STORED_VAT:
+            self._storing_partitions.add(numbered.partition)
+        elif (order := fact.registration) and order.account and order.account.rebooked:
+            self.departures[order.id] = rates_by_key(order.account.rebooked.charges)
+        elif fact.event_after and numbered.partition not in self._storing_partitions:
+            self._read_event(fact.event_after)
+
+    @cached_property
+    def unintended_corrections(self) -> set[tuple[str, int]]:
+        """The event and time of each correction that only copied a change for later sales."""
+        unintended = set()
+        for changes in self._changes_by_series.values():
+            first, reached = None, set[str]()
+            for change in sorted(changes.values()):
+                if first is None or change.event in reached or not change.repeats(first):
+                    first, reached = change, set()
+                reached.add(change.event)
+                if change.is_correction and not first.is_correction:
+                    unintended.add((change.event, change.at_ms))
+        return unintended
+
+    def _read_event(self, event: Event) -> None:
+        history, spec = event.vat, event.spec
+        if history != VatHistory():
+            self.affected_events.add(event.id)
+        if spec.series and history.changed_ms:
+            change = _SeriesChange(
+                history.changed_ms,
+                not history.last_change_kept,
+                event.id,
+                spec.series.told is SeriesAnnouncement.CHANGE,
+                spec.sells_passes,
+                frozenset(rate for ticket_type in spec.categories for rate in ticket_type.tax_rates_bp),
+            )
+            self._changes_by_series[spec.series.id].setdefault((event.id, history.changed_ms), change)
+
+
+def charges_by_key(charges: Iterable[TicketCharge]) -> dict[TicketKey, TicketCharge]:
+    """Return one charge for the price of each ticket."""
+    by_number = {charge.seat: charge for charge in charges if charge.pot is Pot.PRICE}
+    by_key, counts = {}, Counter[str]()
+    for _, charge in sorted(by_number.items()):
+        counts[charge.category] += 1
+        by_key[charge.category, counts[charge.category]] = charge
+    return by_key
+
+
+def rates_by_key(charges: Iterable[TicketCharge]) -> dict[TicketKey, Rates]:
+    return {key: charge.rates for key, charge in charges_by_key(charges).items()}
