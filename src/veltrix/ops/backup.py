@@ -316,10 +316,10 @@ def _in_use(directory: Path) -> bool:
 
 
 def _remove_old(parents: list[Path], keep: int) -> int:
-    """Remove the backups that are older than the last `keep` good ones, and their keys."""
+    """Remove the backups that are older than the last `keep` good ones, with their keys. `keep` remain."""
     complete = [name for name, directory in _backups(parents[-1]) if (directory / MANIFEST_FILE).is_file()]
     good = [name for name in complete if not (parents[-1] / name / _FAILED_AUDIT).exists()]
-    oldest_kept = min(good[-keep:], default="")
+    oldest_kept = min(good[-keep:] + complete[-keep:], default="")
     old = [name for name in complete if name < oldest_kept]
     for name in old:
         _remove(parents, name)

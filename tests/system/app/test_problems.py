@@ -350,6 +350,15 @@ async def test_alert_check_names_the_failing_destination_without_its_url(machine
     ]
 
 
+async def test_the_first_good_backup_leaves_the_newest_failed_ones(machine, tmp_path):
+    parent = tmp_path / "backups"
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(AuditReport, "passed", False)
+        _, failed = [await back_up(machine.config, parent, None, 2, lambda *_: None) for _ in range(2)]
+    good = await back_up(machine.config, parent, None, 2, lambda *_: None)
+    assert set(parent.iterdir()) == {failed.directory, good.directory}
+
+
 async def test_backups_count_as_failed_from_a_failed_audit_until_one_passes(machine, tmp_path):
     parent = tmp_path / "backups"
 
