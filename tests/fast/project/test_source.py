@@ -11,7 +11,7 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
-from tests.support.paths import ROOT
+from tests.support.paths import RELEASED, ROOT
 from tests.support.project import rules
 from veltrix.web.public_path import URL_ATTRIBUTES
 
@@ -19,6 +19,7 @@ SRC = ROOT / "src"
 FILE_MAX_BYTES = 500_000
 CATALOGUE_OR_FONT_MAX_BYTES = 1_000_000
 """A language is one file, in any script. `make lint-texts` checks that the file holds only translations."""
+RECORDING_MAX_BYTES = 2_000_000
 SUITES = ("fast", "system")
 
 # A file or function that is longer than the rules allow, and why that is right. Keys are paths below the
@@ -170,7 +171,7 @@ def test_shared_code_is_in_support():
 
 
 def test_every_test_is_in_a_suite():
-    """`make test` runs only tests/fast and tests/system, and both must import each shared suite."""
+    """The suites are tests/fast and tests/system, and both must import each shared suite."""
     tests = ROOT / "tests"
     findings = [
         f"{below_root(path)}: move it to tests/fast or tests/system"
@@ -224,13 +225,15 @@ def test_no_file_names_a_package_registry():
     )
 
 
+def max_bytes(path: Path) -> int:
+    if path.suffix == ".xz" and path.is_relative_to(RELEASED):
+        return RECORDING_MAX_BYTES
+    return CATALOGUE_OR_FONT_MAX_BYTES if path.suffix in (".po", ".ttf") else FILE_MAX_BYTES
+
+
 def test_committed_files_are_small():
     """No package, recording or database was added by mistake."""
-    sizes = {below_root(path): path.stat().st_size for path in committed_files()}
+    sizes = {path: path.stat().st_size for path in committed_files()}
     fail_on_findings(
-        [
-            f"{name}: {size:,} bytes"
-            for name, size in sizes.items()
-            if size > (CATALOGUE_OR_FONT_MAX_BYTES if str(name).endswith((".po", ".ttf")) else FILE_MAX_BYTES)
-        ]
+        [f"{below_root(path)}: {size:,} bytes" for path, size in sizes.items() if size > max_bytes(path)]
     )

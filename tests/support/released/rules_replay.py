@@ -15,7 +15,6 @@ from typing import Any, Final
 import msgspec
 
 from tests.support.paths import RELEASED
-from tests.support.released.parts import read_parts
 from veltrix.domain.state import PartitionState
 from veltrix.encoding.wire import encode_fact
 from veltrix.ports.ledger import Term
@@ -81,7 +80,7 @@ def recorded_versions(folder: Path = RECORDINGS) -> list[int]:
 def read_recording(path: Path) -> Recording:
     """Read a recording with its supplements."""
     recording, *supplements = (
-        msgspec.json.decode(lzma.decompress(read_parts(file)), type=Recording)
+        msgspec.json.decode(lzma.decompress(file.read_bytes()), type=Recording)
         for file in (path, *supplements_of(path))
     )
     recording.logs += [log for supplement in supplements for log in supplement.logs]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import io
 import json
 import lzma
 import os
@@ -21,7 +20,6 @@ from tests.support.filling.platform import Question
 from tests.support.filling.served import ClientFactory
 from tests.support.paths import RELEASED
 from tests.support.released.contents import content_of
-from tests.support.released.parts import read_parts
 from veltrix import __version__
 from veltrix.ports.log import LogRecord
 
@@ -49,13 +47,13 @@ class Release:
 
     def unpack_embedded(self, directory: Path) -> None:
         """Write the data directory of `veltrix serve`, as the release left it."""
-        with tarfile.open(fileobj=io.BytesIO(self._read("embedded.tar.xz"))) as archive:
+        with tarfile.open(self.folder / "embedded.tar.xz") as archive:
             for member in filter(tarfile.TarInfo.isfile, archive):
                 _extract(archive, member, directory)
 
     def unpack_replica(self, directory: Path) -> None:
         """Write the folder `replica` and the exported master key `saved-key`."""
-        with tarfile.open(fileobj=io.BytesIO(self._read("replica.tar.xz"))) as archive:
+        with tarfile.open(self.folder / "replica.tar.xz") as archive:
             for member in filter(tarfile.TarInfo.isfile, archive):
                 file = _extract(archive, member, directory)
                 os.utime(file, (member.mtime, member.mtime))
@@ -102,13 +100,10 @@ class Release:
 
     def sql(self, database: str) -> str:
         """Return the statements that restore a database of the cluster: "platform" or "vault"."""
-        return lzma.decompress(self._read(f"{database}.sql.xz")).decode()
-
-    def _read(self, name: str) -> bytes:
-        return read_parts(self.folder / name)
+        return lzma.decompress((self.folder / f"{database}.sql.xz").read_bytes()).decode()
 
     def _lines(self, name: str) -> Iterator[Any]:
-        with lzma.open(io.BytesIO(self._read(f"{name}.jsonl.xz")), "rt", encoding="utf-8") as lines:
+        with lzma.open(self.folder / f"{name}.jsonl.xz", "rt", encoding="utf-8") as lines:
             yield from map(json.loads, lines)
 
 
@@ -128,7 +123,7 @@ RELEASES = sorted(
 PREVIOUS_RELEASE = next(release for release in reversed(RELEASES) if release.folder.name != __version__)
 """The release from which operators upgrade to this version."""
 PREVIOUS_FIRST = [PREVIOUS_RELEASE, *(release for release in RELEASES[::-1] if release != PREVIOUS_RELEASE)]
-"""All releases, with the previous one first, because `make test` runs the first case of an `alike` test."""
+"""All releases, with the previous one first, because the sample of an `alike` test is its first case."""
 
 
 def _recordings_in(subfolder: str) -> list[Release]:

@@ -13,6 +13,7 @@ import io
 import json
 import lzma
 import re
+import shutil
 import sqlite3
 import subprocess
 import sys
@@ -52,7 +53,6 @@ from tests.support.filling.venues import fill_venues
 from tests.support.moving.prepared import Cluster
 from tests.support.paths import RELEASED, ROOT
 from tests.support.released.offered import public_interface
-from tests.support.released.parts import write_parts
 from tests.support.released.questions import (
     get_operations,
     is_refusal,
@@ -255,9 +255,7 @@ def new_recording(folder: Path) -> Iterator[tuple[Path, Path]]:
         unfinished = Path(directory) / "recording"
         unfinished.mkdir()
         yield unfinished, Path(directory)
-        folder.mkdir()
-        for file in unfinished.iterdir():
-            write_parts(folder / file.name, file.read_bytes())
+        shutil.copytree(unfinished, folder)
 
 
 def main(name: str) -> None:

@@ -22,7 +22,6 @@ from typing import Any, Final
 import msgspec
 
 from tests.support.released import rules_sources as sources
-from tests.support.released.parts import write_parts
 from tests.support.released.rules_replay import (
     RECORDINGS,
     RecordedLog,
@@ -363,7 +362,7 @@ def write_supplement(path: Path, release: str) -> None:
     decided = [recorded_log(log) for log in logs]
     folder = path.with_name(f"supplement-{len(supplements_of(path)) + 1}")
     folder.mkdir(exist_ok=True)
-    write_parts(folder / path.name, compress(Recording(version, release, decided)))
+    (folder / path.name).write_bytes(compress(Recording(version, release, decided)))
 
 
 def main(arguments: Sequence[str], folder: Path = RECORDINGS) -> None:
@@ -391,7 +390,7 @@ def main(arguments: Sequence[str], folder: Path = RECORDINGS) -> None:
         recording = record(version, options.release, test_logs)
         path = path_of(version, folder)
         content = compress(recording)
-        write_parts(path, content)
+        path.write_bytes(content)
         records = sum(len(log.steps) for log in recording.logs)
         sys.stdout.write(f"{path.name}: {records:,} records, {len(content):,} bytes\n")
 
