@@ -1,12 +1,10 @@
-# Veltrix. `make` alone lists the targets. Works with GNU make 3.81 and a POSIX shell; nothing here is
+# Veltrix. `make` alone lists the main targets. Works with GNU make 3.81 and a POSIX shell; nothing here is
 # Linux-only. PYTHON=/path/to/python chooses the Python that .venv is made with.
 
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help setup engines clients tools test-tools package release demo demo-cluster cluster-picture run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories season released released-rules docs pictures provisioning format format-pages lock clean \
-	lint lint-format lint-code lint-pages lint-texts lint-types lint-imports \
-	test-quick test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-outages test-e2e
+.PHONY: help
 
 BIN := .venv/bin
 RUNTIME := .venv/.installed-runtime
@@ -31,10 +29,31 @@ ifneq ($(shell .venv/bin/python -c 'print("runs")' 2>/dev/null) $(shell cat .ven
 .PHONY: $(RUNTIME) $(DEV)
 endif
 
-help: ## list these targets
+# Lists the targets with a `##` comment, under the `##@` headings.
+help:
 	@echo "Veltrix: registrations for events, fair and never oversold."
-	@echo
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-18s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' Makefile
+
+##@ Try
+.PHONY: run demo demo-cluster cluster-picture
+
+run: $(RUNTIME) ## start the platform with its default settings
+	@$(BIN)/veltrix serve
+
+demo: $(RUNTIME) ## start the platform, let 10,000 browsers order at once, and check every answer and mail
+	@if [ -t 1 ]; then $(BIN)/veltrix demo --keep; else $(BIN)/veltrix demo; fi
+
+demo-cluster: $(DEV) ## watch a cluster sell tickets while its leaders are killed, in five minutes
+	@VELTRIX_REQUIRE_ENGINES=1 $(INSTALL) --cluster
+	@PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster demo
+
+# Put the timeline of the last `make demo-cluster` into the README.
+cluster-picture:
+	cp var/demo-cluster/timeline.svg docs/pictures/cluster.svg
+
+##@ Develop
+.PHONY: setup format format-pages check lint lint-format lint-code lint-pages lint-texts lint-types lint-imports \
+	lint-rules docs clean pictures provisioning lock
 
 setup: $(DEV) ## create .venv with all development tools (other targets do it when needed)
 
@@ -46,37 +65,15 @@ $(DEV): requirements-dev.lock requirements.lock pyproject.toml scripts/setup.sh
 	@sh scripts/setup.sh requirements-dev.lock
 	@touch $(RUNTIME) $@
 
-engines: $(DEV) ## install Kafka, PostgreSQL, etcd and the other programs of `make test` into .engines
-	@$(INSTALL) --quick
+format: format-pages ## format the code
+	$(BIN)/ruff check --fix-only --quiet $(SOURCES)
+	$(BIN)/ruff format $(SOURCES)
 
-clients: $(DEV) ## install the generators of API clients into .engines, for their tests
-	@$(INSTALL) clients java
+format-pages: $(DEV)
+	@$(BIN)/djlint --reformat --quiet --warn $(TEMPLATES)
+	@$(DENO) fmt $(SCRIPTS) $(STYLES)
 
-tools: $(DEV) ## install the programs of all tests into .engines, slow ones too (SOME="nginx caddy": only these)
-	@$(INSTALL) $(SOME)
-
-test-tools: ## install everything that tests need: Chromium and other system packages (with sudo), and `make tools`
-	@sh scripts/system-packages.sh
-	@$(MAKE) --no-print-directory tools
-
-package: $(RUNTIME) ## build only the package that servers install (the wheel) into dist/
-	@$(BIN)/python -m hatchling build --target wheel --directory dist
-
-release: $(DEV) ## build wheel, source, Helm chart, SBOM and checksums into dist/
-	@VELTRIX_REQUIRE_ENGINES=1 $(INSTALL) release
-	@.engines/release/bin/python scripts/release.py
-
-demo: $(RUNTIME) ## start the platform, let 10,000 browsers order at once, and check every answer and mail
-	@if [ -t 1 ]; then $(BIN)/veltrix demo --keep; else $(BIN)/veltrix demo; fi
-
-demo-cluster: $(DEV) ## watch a cluster sell tickets while its leaders are killed, in five minutes
-	@VELTRIX_REQUIRE_ENGINES=1 $(INSTALL) --cluster
-	@PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster demo
-
-run: $(RUNTIME) ## start the platform with its default settings
-	@$(BIN)/veltrix serve
-
-check: lint test-rules ## format, lint, types, import rules, project rules
+check: lint lint-rules ## check formatting, lint, types, import rules and project rules
 
 # One target a tool, so that `make -k check` shows what all of them find.
 lint: lint-format lint-code lint-pages lint-texts lint-types lint-imports
@@ -101,68 +98,107 @@ lint-types: $(DEV)
 lint-imports: $(DEV)
 	$(BIN)/lint-imports --no-logo
 
-test-quick: JOBS ?= 2
-test-quick: lint ## before every commit: lint, the rules, each package's main behaviour, one purchase (two minutes)
-	$(PYTEST) @tests/quick.txt $(ALONGSIDE) -m "not slow"
+lint-rules: $(DEV)
+	$(PYTEST) --tier rules
 
-test: $(DEV) ## lint and both suites, as in continuous integration (JOBS=1: in one process instead of three)
-	@lint=passed; $(MAKE) --no-print-directory --keep-going lint || lint=FAILED; \
-		$(MAKE) --no-print-directory engines && $(PYTEST) tests $(ALONGSIDE) -m "not slow"; tests=$$?; \
-		echo "Lint and types: $$lint"; [ $$lint = passed ] && exit $$tests
+MANUAL = docs
+SITE = build/docs
+docs: $(DEV) ## build the manual into a static site in build/docs; fails on a broken link or anchor
+	@$(BIN)/sphinx-build --quiet --fresh-env --nitpicky --fail-on-warning --doctree-dir "$(SITE).cache" "$(MANUAL)" "$(SITE)"
+	@echo "Open $(SITE)/index.html"
 
-test-fast: lint test-unit ## lint, types and all tests that need no browser, engine or other process
+clean: ## remove .venv, the engines and all caches
+	[ ! -L .engines ] || rm -rf "$$(readlink .engines)"
+	rm -rf .engines .venv .lock-venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache build dist
+	find src tests scripts $(wildcard benchmarks) -name __pycache__ -type d -prune -exec rm -rf {} +
 
-test-system: engines ## the tests that need a browser, an engine or another process
-	$(PYTEST) tests/system $(ALONGSIDE) --durations=10 -m "not slow"
+# Take the pictures of the manual again, with Chromium; SCENES="door team" takes only these.
+pictures: $(DEV)
+	@$(BIN)/python -m tests.support.filling.pictures $(SCENES)
+
+# Rewrite deploy/: rules, dashboards, examples (RUNBOOKS=https://… for the runbooks' address).
+provisioning: $(DEV)
+	@$(BIN)/python -m veltrix.observability.provisioning deploy $(RUNBOOKS)
+
+# Resolve the dependencies again (UPGRADE=1: to the newest versions).
+lock:
+	@sh scripts/lock.sh $(if $(UPGRADE),--upgrade)
+
+##@ Test
+.PHONY: test test-extended test-full test-tools simulate stories test-quick test-fast test-monitoring test-outages \
+	mutants twins season engines clients tools
+
+test: $(DEV) ## run the quick tier, within ten minutes (JOBS=1: in one process instead of three)
+	@$(INSTALL) --quick
+	$(PYTEST) --tier quick $(ALONGSIDE) -m "not slow"
+
+test-extended: engines ## run the other tests of continuous integration, in about 45 minutes
+	$(PYTEST) --tier extended $(ALONGSIDE) -m "not slow"
 
 # Each of these needs the whole machine.
 CONTAINER_TESTS := $(patsubst %,tests/system/%.py,cluster/test_three_hosts cluster/test_absent_hosts \
 	cluster/test_deployment deploy/test_containers deploy/test_kubernetes)
-test-full: tools ## all tests, slow ones too, with every planted bug and fault and more examples (several hours)
+test-full: tools ## run all tests, slow ones too, with every planted bug and fault and more examples (several hours)
 	$(PYTEST) tests $(ALONGSIDE) --durations=10 --full $(addprefix --ignore ,$(CONTAINER_TESTS))
 	$(PYTEST) $(CONTAINER_TESTS) --full
 
-test-rules: $(DEV) ## only the project rules
-	$(PYTEST) tests/fast/project
+test-tools: ## install everything that tests need: Chromium and other system packages (with sudo), and `make tools`
+	@sh scripts/system-packages.sh
+	@$(MAKE) --no-print-directory tools
 
-test-unit: $(DEV) ## the fast suite without lint (HYPOTHESIS_PROFILE=thorough: more examples)
-	$(PYTEST) tests/fast $(ALONGSIDE) --durations=10 -m "not slow"
+simulate: $(DEV) ## run the simulator with new seeds (MINUTES=10, JOBS=2); failures go to failing-seeds.txt
+	@$(BIN)/veltrix simulate soak --minutes $(or $(MINUTES),10) --jobs $(or $(JOBS),2)
 
-test-conformance: engines ## one suite for each port, run on every adapter
-	$(PYTEST) tests/fast/conformance tests/system/conformance
+stories: $(DEV) ## play random stories about money and check their laws (COUNT=200, JOBS=2; SEED=17: only that one; FAULT=restarts)
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.money_stories --jobs $(or $(JOBS),2) $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(FAULT),--fault $(FAULT))
 
-test-api: $(DEV) ## the HTTP API against its OpenAPI description
-	$(PYTEST) tests/fast/api
+# Everything to run before a commit.
+test-quick: check test
 
-test-clients: clients ## clients generated from the API's description
-	$(PYTEST) tests/system/clients
+# Lint, types and the tests of all tiers that need no browser, engine or other process.
+test-fast: lint
+	$(PYTEST) tests/fast $(ALONGSIDE) -m "not slow"
 
-test-cluster: engines ## a cluster of real engines on this machine
-	$(PYTEST) tests/system/cluster
-
-test-monitoring: engines ## every dashboard query on a cluster of three of each (PROFILE=small: one of each)
+# Every dashboard query on a cluster of three of each (PROFILE=small: one of each).
+test-monitoring: engines
 	$(PYTEST) tests/system/cluster/test_monitoring.py --cluster-profile $(or $(PROFILE),ha)
 
-test-outages: engines ## races, long outages and a restore while people pay, on three of each (PROFILE=small: one of each)
+# Races, long outages and a restore while people pay, on three of each (PROFILE=small: one of each).
+test-outages: engines
 	$(PYTEST) --full tests/system/cluster/test_money_under_faults.py --cluster-profile $(or $(PROFILE),ha)
 
-test-e2e: $(DEV) ## real processes that are killed
-	$(PYTEST) tests/system/e2e
+# Plant every known bug, one at a time, and check that its own law finds it (JOBS=2).
+mutants: $(DEV)
+	@$(BIN)/python -m tests.support.simulator.mutants --jobs $(or $(JOBS),2)
+
+# Play fresh stories on two installations and compare all they show (COUNT=20; SEED=17: only that one; TWIN=restart).
+twins: $(DEV)
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.twins $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(TWIN),--twin $(TWIN))
+
+# Play six months of three organizers under faults (SEED=7: that season; COUNT=20: several; TRACE=1).
+season: $(DEV)
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.season $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(TRACE),--trace)
+
+# Install Kafka, PostgreSQL, etcd and the other programs of `make test-extended` into .engines.
+engines: $(DEV)
+	@$(INSTALL) --extended
+
+# Install the generators of API clients into .engines, for their tests.
+clients: $(DEV)
+	@$(INSTALL) clients java
+
+# Install the programs of all tests into .engines, slow ones too (SOME="nginx caddy": only these).
+tools: $(DEV)
+	@$(INSTALL) $(SOME)
+
+##@ Measure
+.PHONY: bench rehearse bench-cluster bench-notify bench-simulate
 
 README_FIGURES := journey onsale paid --rounds 2 --typing 10 --buyers 400
 bench: $(DEV) ## measure the README's figures, within ten minutes (ALL=1: every benchmark, in up to two hours)
 	@VELTRIX_REQUIRE_ENGINES= $(INSTALL) nginx
 	@$(BIN)/veltrix demo
 	@$(BIN)/python -m benchmarks $(if $(ALL),,$(README_FIGURES))
-
-bench-cluster: engines ## speed of a cluster on this machine, and where the time goes (QUICK=1: only checks that it works)
-	@$(BIN)/python -m benchmarks.cluster $(if $(QUICK),--quick)
-
-bench-notify: $(DEV) ## mails and webhooks a second for each core (QUICK=1: only checks that it works)
-	@$(BIN)/python -m benchmarks.notify $(if $(QUICK),--quick)
-
-bench-simulate: $(DEV) ## simulated seconds for each CPU second, and where the time goes (QUICK=1: only checks that it works)
-	@$(BIN)/python -m benchmarks.simulate $(if $(QUICK),--quick)
 
 MAIN_FAULTS := nothing processing-kill processing-stop registration-kill kafka-leader-kill postgres-primary-kill \
 	postgres-node-kill etcd-leader-kill everything-kill
@@ -173,57 +209,34 @@ rehearse: $(DEV) ## measure a cluster's recovery from faults, in about ten minut
 	@PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --rate 16 --fit-rate --events 2 --allow-slow \
 		--repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0) $(addprefix --fault ,$(FAULTS))
 
-provisioning: $(DEV) ## rewrite deploy/: rules, dashboards, examples (RUNBOOKS=https://… for the runbooks' address)
-	@$(BIN)/python -m veltrix.observability.provisioning deploy $(RUNBOOKS)
+# Speed of a cluster on this machine, and where the time goes (QUICK=1: only checks that it works).
+bench-cluster: engines
+	@$(BIN)/python -m benchmarks.cluster $(if $(QUICK),--quick)
 
-simulate: $(DEV) ## run the simulator with new seeds (MINUTES=10, JOBS=2); failures go to failing-seeds.txt
-	@$(BIN)/veltrix simulate soak --minutes $(or $(MINUTES),10) --jobs $(or $(JOBS),2)
+# Mails and webhooks a second for each core (QUICK=1: only checks that it works).
+bench-notify: $(DEV)
+	@$(BIN)/python -m benchmarks.notify $(if $(QUICK),--quick)
 
-mutants: $(DEV) ## plant every known bug, one at a time, and check that its own law finds it (JOBS=2)
-	@$(BIN)/python -m tests.support.simulator.mutants --jobs $(or $(JOBS),2)
+# Simulated seconds for each CPU second, and where the time goes (QUICK=1: only checks that it works).
+bench-simulate: $(DEV)
+	@$(BIN)/python -m benchmarks.simulate $(if $(QUICK),--quick)
 
-stories: $(DEV) ## play random stories about money and check their laws (COUNT=200, JOBS=2; SEED=17: only that one; FAULT=restarts)
-	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.money_stories --jobs $(or $(JOBS),2) $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(FAULT),--fault $(FAULT))
+##@ Release
+.PHONY: package release released released-rules
 
-.PHONY: twins
-twins: $(DEV) ## play fresh stories on two installations and compare all they show (COUNT=20; SEED=17: only that one; TWIN=restart)
-	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.twins $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(TWIN),--twin $(TWIN))
+package: $(RUNTIME) ## build only the package that servers install (the wheel) into dist/
+	@$(BIN)/python -m hatchling build --target wheel --directory dist
 
-season: $(DEV) ## play six months of three organizers under faults (SEED=7: that season; COUNT=20: several; TRACE=1)
-	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.season $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED)) $(if $(TRACE),--trace)
+release: $(DEV) ## build wheel, source, Helm chart, SBOM and checksums into dist/
+	@VELTRIX_REQUIRE_ENGINES=1 $(INSTALL) release
+	@.engines/release/bin/python scripts/release.py
 
-released: engines ## write tests/released/NAME: what this version offers and stores (NAME=0.7.0)
+# Write tests/released/NAME: what this version offers and stores (NAME=0.7.0).
+released: engines
 	@$(BIN)/python -m tests.support.released.write $(or $(NAME),$(error NAME is missing: make released NAME=0.7.0))
 	@$(BIN)/python -m tests.support.released.write_incident $(NAME)
 	@$(BIN)/python -m tests.support.released.write_replica $(NAME)
 
-released-rules: $(DEV) ## record the decisions of rules versions that tests/released/rules lacks (NAME=0.7.0)
+# Record the decisions of rules versions that tests/released/rules lacks (NAME=0.7.0).
+released-rules: $(DEV)
 	@$(BIN)/python -m tests.support.released.write_rules $(or $(NAME),$(error NAME is missing: make released-rules NAME=0.7.0))
-
-MANUAL = docs
-SITE = build/docs
-docs: $(DEV) ## build the manual into a static site in build/docs; fails on a broken link or anchor
-	@$(BIN)/sphinx-build --quiet --fresh-env --nitpicky --fail-on-warning --doctree-dir "$(SITE).cache" "$(MANUAL)" "$(SITE)"
-	@echo "Open $(SITE)/index.html"
-
-pictures: $(DEV) ## take the pictures of the manual again, with Chromium; SCENES="door team" takes only these
-	@$(BIN)/python -m tests.support.filling.pictures $(SCENES)
-
-cluster-picture: ## put the timeline of the last `make demo-cluster` into the README
-	cp var/demo-cluster/timeline.svg docs/pictures/cluster.svg
-
-format: format-pages ## format the code
-	$(BIN)/ruff check --fix-only --quiet $(SOURCES)
-	$(BIN)/ruff format $(SOURCES)
-
-format-pages: $(DEV)
-	@$(BIN)/djlint --reformat --quiet --warn $(TEMPLATES)
-	@$(DENO) fmt $(SCRIPTS) $(STYLES)
-
-lock: ## resolve the dependencies again (UPGRADE=1: to the newest versions)
-	@sh scripts/lock.sh $(if $(UPGRADE),--upgrade)
-
-clean: ## remove .venv, the engines and all caches
-	[ ! -L .engines ] || rm -rf "$$(readlink .engines)"
-	rm -rf .engines .venv .lock-venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache build dist
-	find src tests scripts $(wildcard benchmarks) -name __pycache__ -type d -prune -exec rm -rf {} +

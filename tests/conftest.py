@@ -41,6 +41,7 @@ pytest_plugins = [
     "tests.support.platforms",
     "tests.support.notification.stores",
     "tests.support.browser",
+    "tests.support.tiers",
     "tests.support.summary",
 ]
 

@@ -9,7 +9,7 @@ from threading import Lock
 
 from scripts import engines
 from scripts.engines import directory
-from scripts.engines.catalogue import CLUSTER, QUICK, TOOLS
+from scripts.engines.catalogue import CLUSTER, EXTENDED, QUICK, TOOLS
 from scripts.engines.commands import Failed, interrupted
 from scripts.engines.tool import Tool
 
@@ -71,12 +71,18 @@ def chosen_tools() -> list[Tool]:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("names", nargs="*", help=f"only these of: {', '.join(TOOLS)}")
-    parser.add_argument("--cluster", action="store_true", help="only what a cluster on this machine needs")
-    parser.add_argument("--quick", action="store_true", help="leave out what only slow tests need")
+    for option, group, user in (
+        ("--cluster", CLUSTER, "a cluster on this machine"),
+        ("--quick", QUICK, "`make test`"),
+        ("--extended", EXTENDED, "`make test-extended`"),
+    ):
+        parser.add_argument(
+            option, dest="group", action="store_const", const=group, help=f"only what {user} needs"
+        )
     arguments = parser.parse_args()
     if unknown := set(arguments.names) - set(TOOLS):
         parser.error(f"unknown tools: {', '.join(sorted(unknown))}; choose from {', '.join(TOOLS)}")
-    names = set(arguments.names or (CLUSTER if arguments.cluster else QUICK if arguments.quick else TOOLS))
+    names = set(arguments.names or arguments.group or TOOLS)
     for tool in reversed(TOOLS.values()):
         if tool.name in names:
             names.update(tool.needs)

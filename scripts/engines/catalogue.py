@@ -128,4 +128,6 @@ _SLOW_TESTS = (
 TOOLS = {tool.name: tool for tool in (*_BUILT, *_CLUSTER, *_TESTS, *_SLOW_TESTS)}
 """In the order of installation: the longest first, and each after those that it needs."""
 CLUSTER = [tool.name for tool in _CLUSTER]
-QUICK = [tool.name for tool in (*_BUILT, *_CLUSTER, *_TESTS)]
+QUICK = ["postgres", "etcd", "kafka", "fonts", "axe"]
+"""What `make test` needs. None of it is compiled."""
+EXTENDED = [tool.name for tool in (*_BUILT, *_CLUSTER, *_TESTS)]

@@ -16,6 +16,8 @@ from veltrix.adapters.drand.signatures import is_valid_signature
 from veltrix.domain.draws.protocol import QUICKNET
 from veltrix.ports.errors import Unavailable
 
+pytestmark = pytest.mark.extended
+
 FIELD_PRIME = int(
     "1a0111ea397fe69a4b1ba7b6434bacd764774b84f38512bf6730d2a0f6b0f6241eabfffeb153ffffb9feffffffffaaab", 16
 )

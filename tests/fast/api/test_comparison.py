@@ -16,6 +16,8 @@ from tests.support.site.camp import CAMP, child, family
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.web.operations import Idempotency
 
+pytestmark = pytest.mark.extended
+
 NEW_EACH_TIME = {
     "It creates something.": "register seatsRegistration bookDates offerCard useCard",
     "It moves money.": "recordPayment recordDatesPayment refundOnlinePayment",

@@ -17,6 +17,8 @@ from tests.support.series.series import fetch_dates, wait_for_series
 from tests.support.site.camp import CAMP, QUESTIONS, child, family, upload
 from veltrix.server.api_core import CORE, REPLACEMENTS
 
+pytestmark = pytest.mark.extended
+
 PATH_BY_ID_PREFIX = {
     "evt": "/v1/events/{id}",
     "reg": "/v1/registrations/{id}",

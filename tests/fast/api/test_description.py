@@ -32,6 +32,8 @@ from veltrix.adapters.memory import MemoryMembers
 from veltrix.formatting.sanitizing import has_visible_text
 from veltrix.ports.registration import ConsolePorts
 
+pytestmark = pytest.mark.extended
+
 STREAM_PREFIX = "watch"  # streams never end, so only scenarios read them, up to the first event
 EXAMPLES = max(2, settings().max_examples // 15)
 """The number of requests per operation. It follows the Hypothesis profile: 2 by default, 16 with --full."""

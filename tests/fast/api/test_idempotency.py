@@ -22,6 +22,8 @@ from veltrix.ports.registration import ConsolePorts
 from veltrix.records.idempotency import KIND
 from veltrix.web.operations import Idempotency
 
+pytestmark = pytest.mark.extended
+
 IMPORT_OPERATION = "importRegistrations"
 
 

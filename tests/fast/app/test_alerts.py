@@ -33,6 +33,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.notices import EMAIL, Backlog, account_target
 from veltrix.records.store import RecordStore
 
+pytestmark = pytest.mark.extended
+
 DISK_PROBLEM = Diagnosis("disk", "the disk is nearly full: 9 MiB", "free some space")
 PROBLEM_SUBJECT, RESOLVED_SUBJECT = "Problem: the disk is nearly full", "Resolved: the disk is nearly full"
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import sys
 from contextlib import ExitStack, asynccontextmanager
 from dataclasses import replace
 
@@ -26,6 +27,10 @@ SHORT_TIMEOUTS = ConnectionLimits(
 )
 LONG_TIMEOUTS = replace(SHORT_TIMEOUTS, headers_s=600, idle_s=600)
 REQUEST = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n"
+
+needs_several_addresses = pytest.mark.skipif(
+    sys.platform != "linux", reason="only Linux has loopback addresses beyond 127.0.0.1"
+)
 
 
 @asynccontextmanager
@@ -112,6 +117,7 @@ async def test_idle_connections_are_closed(sent):
         assert closed_count(metrics, "slow") == 0
 
 
+@needs_several_addresses
 async def test_proxies_keep_idle_connections():
     """A proxy may send a request at any time, which must not race with the connection closing."""
     proxy_limits = replace(SHORT_TIMEOUTS, trusted_proxies=("127.0.0.1/32",), proxy_idle_s=600)
@@ -167,6 +173,7 @@ async def test_endless_headers_are_refused():
         assert (await reader.readline()) == b"HTTP/1.1 431 Request Header Fields Too Large\r\n"
 
 
+@needs_several_addresses
 async def test_address_over_its_limit_gets_429_until_a_connection_is_idle():
     called = asyncio.Semaphore(0)
     release = asyncio.Event()
@@ -193,6 +200,7 @@ async def test_address_over_its_limit_gets_429_until_a_connection_is_idle():
             pass
 
 
+@needs_several_addresses
 async def test_trusted_proxy_is_exempt_from_per_address_limit():
     async with serving(replace(LONG_TIMEOUTS, per_address=3, trusted_proxies=("127.0.0.0/30",))) as (
         connect,

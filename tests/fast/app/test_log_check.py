@@ -24,6 +24,8 @@ from veltrix.app.log_check import LogCheck
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 from veltrix.ports.log import LogIdentity
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 async def harness_with_event() -> ProcessingHarness:

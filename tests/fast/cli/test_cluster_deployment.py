@@ -12,6 +12,8 @@ from veltrix.ops.cluster_deployment.deployment import Deployment, PlaybookFailed
 from veltrix.ops.cluster_files import credentials
 from veltrix.ops.cluster_files.passwords import Passwords
 
+pytestmark = pytest.mark.extended
+
 PACKAGE = f"veltrix-{veltrix.__version__}-py3-none-any.whl"
 DEPLOY = ("deploy", *NAMES, "--package", PACKAGE)
 

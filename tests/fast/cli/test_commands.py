@@ -10,6 +10,8 @@ from veltrix.cli.app import app
 from veltrix.cli.common.exit_codes import MEANINGS
 from veltrix.config import load
 
+pytestmark = pytest.mark.extended
+
 COMMANDS = [
     "serve",
     "demo",

@@ -30,6 +30,8 @@ from tests.support.draw_vectors import (
 )
 from veltrix.domain import limits
 
+pytestmark = pytest.mark.extended
+
 PROOF_TEXT, LIST_TEXT = json.dumps(PROOF, indent=2), join_lines(ENTRY_LINES)
 
 
@@ -63,6 +65,7 @@ def test_each_proof_variant_gets_its_verdict_in_json_and_text(verify, name):
     assert (report["seed"] is None) == bool(set(case.failures) - {"winners"})
 
 
+@pytest.mark.quick
 def test_the_winners_are_recomputed(verify):
     """Without the results file, only the order of the entries is verified."""
     files = {"proof": PROOF_V2, "entries": join_lines(ENTRY_LINES_V2)}

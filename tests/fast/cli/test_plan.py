@@ -15,6 +15,8 @@ from tests.support.planning import COSTS, SETUP
 from veltrix.cli.plan import answer
 from veltrix.lab.rehearsal.report import RESULTS_FILE, Result
 
+pytestmark = pytest.mark.extended
+
 PLAN_COMMAND = ("plan", "--people", "100000", "--seats", "2000")
 
 

@@ -4,4 +4,8 @@ The tests are imported from a shared suite. Cases that need no external server r
 tests/system.
 """
 
+import pytest
+
 from tests.support.conformance.suites.equivalence import *  # noqa: F403 - pytest collects the tests from here
+
+pytestmark = pytest.mark.extended

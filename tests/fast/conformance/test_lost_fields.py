@@ -15,6 +15,8 @@ from tests.support.season.mutants import CONCERT
 from tests.support.storage import reloading_decider
 from veltrix.encoding import wire
 
+pytestmark = pytest.mark.extended
+
 LOSS = "the ledger loses changes.events.event.vat"
 
 

@@ -17,6 +17,8 @@ from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import ProviderAccount, ProviderPaymentState
 
+pytestmark = pytest.mark.extended
+
 CARD_METHOD_BY_PROVIDER = {"stripe": "card", "mollie": "creditcard"}
 NON_ISO_UNIT_AMOUNTS = {"ISK": (500, 50_000), "MGA": (50_000, 500), "UGX": (500, 50_000)}
 """Currencies whose minor unit differs at Stripe, with the amount 500 in (ISO 4217, Stripe) minor units."""

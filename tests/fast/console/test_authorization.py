@@ -29,6 +29,8 @@ from veltrix.web.authentication import has_scope, new_api_key
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation
 
+pytestmark = pytest.mark.extended
+
 # The buyer, two attendees in the buyer's order, the recipient of a ticket transfer, and a staff note.
 CONTACT, GUEST, OTHER_GUEST, RECEIVER, NOTE = "Adalind", "Gustave", "Halfdan", "Rosalba", "Notabene"
 PEOPLE = {CONTACT, GUEST, OTHER_GUEST, RECEIVER}

@@ -5,6 +5,8 @@ import pytest
 from veltrix.manual.search import search, words_of
 from veltrix.manual.synonyms import SYNONYMS
 
+pytestmark = pytest.mark.extended
+
 
 def paths_for(query):
     return [hit.path for hit in search(words_of(query))]

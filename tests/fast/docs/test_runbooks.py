@@ -14,6 +14,8 @@ from tests.support.docs.log_messages import logged
 from tests.support.observability import promql
 from veltrix.observability.rules.alerts import alerts
 
+pytestmark = pytest.mark.extended
+
 RUNBOOKS = pages.DOCS / "runbooks.md"
 ALERT_NAMES = sorted({alert.name for alert in alerts()})
 REQUIRED_PARTS = ["Check", "Fix"]

@@ -7,6 +7,8 @@
 import asyncio
 import re
 
+import pytest
+
 from tests.support.console.browsing import running_console
 from tests.support.invitations import GRACE, PAID, inviting_organizer
 from tests.support.notification.mails import parse_mail
@@ -15,6 +17,8 @@ from tests.support.payments.shop import online_shop
 from tests.support.platform import order_body, running_platform
 from tests.support.series.changes import series_mails
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
+
+pytestmark = pytest.mark.extended
 
 JOIN_URL = "https://meet.example.org/secret-room"
 VENUE_CHANGE = {"venue": "Fire Station, Hill Road 9", "change_note": "A pipe\n<burst>."}

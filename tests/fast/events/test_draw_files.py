@@ -23,6 +23,8 @@ from veltrix.ops import draw_verification
 from veltrix.ops.draw_verification import Check, Weakness
 from veltrix.ports.errors import Unavailable
 
+pytestmark = pytest.mark.extended
+
 NAMES = ("Ada", "Bob", "Cyd", "Dan", "Eve")
 
 

@@ -14,6 +14,8 @@ from tests.support.notification.mails import parse_mail
 from tests.support.platform import EVENT, new_idempotency_key, order_body, running_platform
 from tests.support.registrations.streams import StreamClient
 
+pytestmark = pytest.mark.extended
+
 ROOM_SECRET = "s3cr3tr00m"
 JOIN_URL = f"https://meet.example.org/{ROOM_SECRET}?pwd=1&x=2"
 TRANSFER = {"account_holder": "Acme", "iban": "DE02120300000000202051", "remind_days": 0}

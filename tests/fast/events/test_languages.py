@@ -10,6 +10,8 @@ import pytest
 
 from tests.support.platform import order_body, running_platform
 
+pytestmark = pytest.mark.extended
+
 TITLE = {"default": "en-US", "values": {"en-US": "Evening", "de-DE": "Abend", "it_CH": "Serata"}}
 
 

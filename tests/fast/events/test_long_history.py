@@ -2,11 +2,15 @@
 
 import re
 
+import pytest
+
 from tests.support.console.browsing import running_console
 from tests.support.platform import running_platform
 from tests.support.registrations.retention import advance_past_event, wait_for_event_jobs
 from tests.support.series.series import create_weekly_series
 from veltrix.domain import limits
+
+pytestmark = pytest.mark.extended
 
 
 def on_day(day: str) -> dict[str, str]:

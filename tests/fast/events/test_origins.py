@@ -5,6 +5,8 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.matrix.origins import PLAIN, SAMPLES, Origins, origins_of
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("sample", SAMPLES)
 async def test_every_origin_leads_to_the_same_settings(sample):

@@ -31,6 +31,8 @@ from tests.support.site.wallet_settings import settings_with_wallets, wallet_fil
 from tests.support.slots import EVENING, programme_item
 from veltrix.console.door.slot_settings import slot_settings
 
+pytestmark = pytest.mark.extended
+
 ZONE = ZoneInfo("Europe/Berlin")
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 SLOT_LENGTH_S = 30 * 60

@@ -10,7 +10,7 @@ from tests.support.rescheduling import EventClient, event_with_mail, mails_after
 from tests.support.slots import escape_room, slot_order_body
 from veltrix.series.three_way_merge import merged
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 def players(count, slot):

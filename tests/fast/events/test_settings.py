@@ -20,6 +20,8 @@ from veltrix.domain.validation.event import check_spec
 from veltrix.events.copies import copy_request_body
 from veltrix.schemas.events import EventIn
 
+pytestmark = pytest.mark.extended
+
 every_setting = pytest.mark.parametrize("name", SETTINGS)
 
 

@@ -24,6 +24,8 @@ from veltrix.formatting.email_addresses import (
     stored_email_forms,
 )
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize(
     ("first", "second"),

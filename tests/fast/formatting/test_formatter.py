@@ -10,6 +10,8 @@ import pytest
 from veltrix.formatting.formatter import Formatter
 from veltrix.texts import LANGUAGES
 
+pytestmark = pytest.mark.extended
+
 BERLIN = "Europe/Berlin"
 
 

@@ -19,6 +19,8 @@ from veltrix.formatting.number_parsing import (
 )
 from veltrix.texts import LANGUAGES
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize(
     ("text", "minor"),

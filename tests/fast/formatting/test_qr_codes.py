@@ -39,6 +39,8 @@ from veltrix.formatting.qr_codes import (
     ticket_qr_code,
 )
 
+pytestmark = pytest.mark.extended
+
 TICKET_CODE = Signer(b"s" * 32).ticket("evt_" + "1" * 32, seat=4_000_000_000, holder=9)
 EVENT = "evt_01a3185c50000003fd9b4a6b28a68dee"
 BASE_URLS = (

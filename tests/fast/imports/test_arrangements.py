@@ -24,6 +24,8 @@ from tests.support.platform import running_platform
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import Arranged, Arrangement
 
+pytestmark = pytest.mark.extended
+
 
 async def import_one_person(transport, kind, query):
     """Set up an event or series, import one person and return the scenario's `Player`."""

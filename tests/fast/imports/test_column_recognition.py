@@ -20,6 +20,8 @@ from tests.support.platform import running_platform
 from veltrix.spreadsheets.list_reader import inspect_import_file, read_import_file
 from veltrix.spreadsheets.reader_protocol import FileOverview, ParsedRow, ReadOptions
 
+pytestmark = pytest.mark.extended
+
 INA, TOM = ("Ina Berg", "ina@example.org"), ("Tom Wolf", "tom@example.org")
 
 

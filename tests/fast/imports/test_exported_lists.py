@@ -13,6 +13,8 @@ from tests.support.imports.files import import_file, preview, report_of
 from tests.support.imports.sheets import XLSX
 from tests.support.platform import order_body, running_platform
 
+pytestmark = pytest.mark.extended
+
 EVENT = {
     "pools": [{"key": "main", "capacity": 40}],
     "categories": [

@@ -16,6 +16,8 @@ from tests.support.imports.files import import_file, registered_people
 from tests.support.imports.sheets import ODS, XLSX, delimited, ods, xlsx
 from tests.support.platform import running_platform
 
+pytestmark = pytest.mark.extended
+
 LARGE_EVENT = {"pools": [{"key": "main", "capacity": 100}]}
 QUESTIONS = [
     {"key": "zip", "label": {"default": "en", "values": {"en": "Post code", "de": "Postleitzahl"}}},

@@ -19,6 +19,8 @@ from tests.support.imports.files import (
 from tests.support.imports.sheets import column
 from tests.support.platform import order_body, running_platform
 
+pytestmark = pytest.mark.extended
+
 NDJSON = "application/x-ndjson"
 
 

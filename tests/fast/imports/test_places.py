@@ -11,6 +11,8 @@ from tests.support.imports.files import import_file, preview, report_of
 from tests.support.imports.sheets import XLSX
 from tests.support.platform import order_body, running_platform
 
+pytestmark = pytest.mark.extended
+
 
 def event_on(day="2031-10-04", **changes):
     """Return the settings of an event with two seating sections, timed entry and two add-ons."""

@@ -19,6 +19,8 @@ from tests.support.platform import running_platform
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.spreadsheets.seat_order import FileSeat, sort_around_table, sort_left_to_right
 
+pytestmark = pytest.mark.extended
+
 
 def pretix_row(name, x, y, numbers, category):
     seats = [

@@ -19,6 +19,8 @@ from tests.support.organizers.bulk_actions import run_bulk_job
 from tests.support.platform import running_platform
 from veltrix.domain import limits
 
+pytestmark = pytest.mark.extended
+
 
 def price(amount_minor):
     return {"amount_minor": amount_minor, "currency": "EUR"}

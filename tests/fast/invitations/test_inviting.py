@@ -8,6 +8,8 @@
 import asyncio
 from unittest.mock import AsyncMock
 
+import pytest
+
 from tests.support.invitations import ADA, GRACE, PAID, InvitingOrganizer, inviting_organizer
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
@@ -17,6 +19,8 @@ from veltrix.domain import limits
 from veltrix.invitations import sending
 from veltrix.ports.errors import Unavailable
 from veltrix.records.invitations import InvitationStore
+
+pytestmark = pytest.mark.extended
 
 NEWS_CONSENT_FORM = {"questions": [{"key": "news", "kind": "permission", "label": "News?"}]}
 

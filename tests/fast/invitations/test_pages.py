@@ -12,6 +12,8 @@ import pytest
 from tests.support.invitations import GRACE, PAID, inviting_organizer
 from tests.support.outages import in_simulated_time
 
+pytestmark = pytest.mark.extended
+
 FOOD_FORM = {"questions": [{"key": "food", "label": "Food?", "required": True}]}
 
 

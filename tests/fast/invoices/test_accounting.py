@@ -20,6 +20,8 @@ from veltrix.domain.rules.billing import open_invoice
 from veltrix.invoices.content import owed_minor
 from veltrix.ports.queries import Filter
 
+pytestmark = pytest.mark.extended
+
 SEED_COUNT = 5
 ACTIONS_PER_RUN = 14
 

@@ -23,6 +23,8 @@ from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
 from veltrix.invoices.layout import render_input_of
 
+pytestmark = pytest.mark.extended
+
 PRICE_MINOR = 2500
 FAR_FUTURE_MS = 2**52
 

@@ -30,6 +30,8 @@ from veltrix.domain import limits
 from veltrix.invoices.accounting_reader import BooksReader
 from veltrix.payments.online.books.statements import ProviderStatements
 
+pytestmark = pytest.mark.extended
+
 FEBRUARY, MARCH, APRIL = "2031-02", "2031-03", "2031-04"
 WITH_RULES_10_AND_NEWEST = pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 # Columns of the payments sheet. The amount is the last column of every sheet.

@@ -26,6 +26,8 @@ from veltrix.domain.orders.registration import InvoiceLine
 from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.layout import electronic_of
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def en16931_violations():

@@ -50,6 +50,8 @@ from veltrix.invoices.layout import render_input_of
 from veltrix.jobs.reactions import Backlog
 from veltrix.notification.mail.ticket_lines import balance_of
 
+pytestmark = pytest.mark.extended
+
 # Indexes of the workbook's sheets and of their columns.
 DOCUMENT_SHEET, TAX_SHEET, SUM_SHEET = 0, 2, 3
 AMOUNT = -1  # in every sheet

@@ -10,6 +10,7 @@ from collections import Counter
 from datetime import timedelta
 from xml.etree import ElementTree
 
+import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.support.invoices.business import (
@@ -25,6 +26,8 @@ from tests.support.invoices.business import (
 )
 from tests.support.payments.shop import eventually
 from tests.support.platform import local_today, new_idempotency_key, order_body
+
+pytestmark = pytest.mark.extended
 
 EVENT_SETTINGS = {
     "payment": {"transfer": BANK},

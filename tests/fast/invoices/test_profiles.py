@@ -31,6 +31,8 @@ from veltrix.records.store import RecordStore
 from veltrix.schemas.leitweg_ids import parse_leitweg_id
 from veltrix.schemas.registration_requests import Buyer
 
+pytestmark = pytest.mark.extended
+
 SELLER_DETAILS_PATH = "/v1/invoice-details"
 
 

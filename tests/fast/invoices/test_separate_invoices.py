@@ -10,6 +10,8 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import restorable_shop
 from tests.support.platform import order_body
 
+pytestmark = pytest.mark.extended
+
 CONFERENCE = {
     "payment": {"transfer": BANK},
     "refund_steps": [{"hours": 24, "percent": 100}],

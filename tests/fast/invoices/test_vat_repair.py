@@ -274,6 +274,7 @@ async def play_sale(platform, event, random, *, loses_vat):
     await asyncio.sleep(SETTLED_S)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 async def test_a_repaired_sale_has_the_vat_of_the_same_sale_under_the_newest_rules(seed):
     options = {"pools": [{"key": "main", "capacity": 100}]}

@@ -24,6 +24,8 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.records.store import RecordStore
 
+pytestmark = pytest.mark.extended
+
 
 @in_simulated_time
 async def test_failing_record_is_retried_with_backoff_without_blocking_others():

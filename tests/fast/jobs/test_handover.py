@@ -18,6 +18,8 @@ from veltrix.jobs.stalls import Stalls, WorkKind
 from veltrix.ports.errors import Unavailable
 from veltrix.records.store import RecordStore
 
+pytestmark = pytest.mark.extended
+
 START_MS = 1_000_000
 SIGNER = Signer(b"s" * 32)
 

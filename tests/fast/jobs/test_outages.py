@@ -31,6 +31,8 @@ from veltrix.jobs.steps import Step
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.errors import Unavailable
 
+pytestmark = pytest.mark.extended
+
 PAID_EVENING = {
     "starts_at": "2031-03-18T19:00",
     "ends_at": "2031-03-18T21:00",

@@ -18,6 +18,8 @@ from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import Charge, Entry, EntryKind
 from veltrix.encoding.wire import decode_fact
 
+pytestmark = pytest.mark.extended
+
 DAY_S = 86_400
 
 

@@ -15,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import RecordPayment
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 TICKET_TYPES = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
 
 

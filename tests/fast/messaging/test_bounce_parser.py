@@ -34,6 +34,8 @@ from veltrix.messaging.bounce_parser import (
     parse_bounce_report,
 )
 
+pytestmark = pytest.mark.extended
+
 SIGNER = Signer(b"s" * 32)
 TOKEN = SIGNER.bounce_token(NOTICE)
 

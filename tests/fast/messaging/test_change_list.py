@@ -29,6 +29,8 @@ from veltrix.records.restores import Restore
 from veltrix.web.authentication import new_api_key
 from veltrix.web.problems import Problem
 
+pytestmark = pytest.mark.extended
+
 
 async def test_reader_misses_nothing_during_writes_and_a_partition_takeover():
     async with running_platform(partitions=3) as platform:

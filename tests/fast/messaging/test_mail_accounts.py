@@ -46,6 +46,8 @@ from veltrix.ports.notification.accounts import (
 )
 from veltrix.ports.notification.channel import Mail
 
+pytestmark = pytest.mark.extended
+
 LARGE_CAPACITY = {"pools": [{"key": "main", "capacity": 50}]}
 
 

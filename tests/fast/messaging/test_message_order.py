@@ -22,6 +22,8 @@ from veltrix.messaging.message_sending import MessageSender
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.channel import Attempt, SendOutcome
 
+pytestmark = pytest.mark.extended
+
 NAMES = ("Ada", "Bob", "Cy", "Dan", "Eve", "Fay")
 
 

@@ -20,7 +20,7 @@ from veltrix.jobs.runner import JobRunner
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.notices import PlannedNotices
 
-pytestmark = pytest.mark.usefixtures("frequent_polls")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("frequent_polls")]
 
 
 async def _has_queued_actions(harness: MessageHarness, actions: int) -> bool:
@@ -35,6 +35,7 @@ async def _has_processed_actions(harness: MessageHarness, actions: int) -> bool:
     return (await harness.platform.notices.progress()).seq >= actions
 
 
+@pytest.mark.quick
 async def test_message_to_the_waitlist_reaches_each_waiting_person_once():
     """Three people fill the event, and Zoe joins the waitlist twice."""
     async with message_harness() as harness:
@@ -67,6 +68,7 @@ async def test_message_is_queued_while_another_organizers_mails_are_overdue():
         await harness.until(lambda: _has_queued_actions(harness, 2))
 
 
+@pytest.mark.quick
 async def test_recipients_are_selected_at_send_time(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_RECHECK_S", 0.01)
     async with message_harness() as harness:
@@ -169,6 +171,7 @@ async def test_message_is_marked_stopped_when_its_job_is_stopped_or_fails():
         assert (ended["message"]["status"], ended["message"]["reason"]) == ("stopped", "failed")
 
 
+@pytest.mark.quick
 async def test_message_can_be_edited_until_it_is_sent():
     async with message_harness() as harness:
         await harness.register("Ada")

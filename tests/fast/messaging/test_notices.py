@@ -19,6 +19,8 @@ from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
 from veltrix.ports.notification.notices import NoticeStatus, PlannedNotices, Result
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 async def platform():

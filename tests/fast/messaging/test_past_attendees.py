@@ -11,7 +11,7 @@ import pytest
 from tests.support.messaging.harness import SEND_NOW, message_harness
 from tests.support.platform import order_body
 
-pytestmark = pytest.mark.usefixtures("frequent_polls")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("frequent_polls")]
 
 CONSENT_QUESTION = {"key": "news", "label": "Write to me about other events", "kind": "permission"}
 EVENT_WITH_CONSENT = {"form": {"questions": [CONSENT_QUESTION]}, "pools": [{"key": "main", "capacity": 9}]}

@@ -13,7 +13,7 @@ from tests.support.platform import order_body
 from tests.support.series.priced_dates import TIMES
 from tests.support.series.series import create_weekly_series, fetch_dates
 
-pytestmark = pytest.mark.usefixtures("frequent_polls")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("frequent_polls")]
 TEXTS = {"en": {"subject": "News", "text": "Hello {{ name }}, bring a **cup**. {{ join_url }}"}}
 PINNED_HTML = "bring a <b>cup</b>"
 

@@ -20,6 +20,8 @@ from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notices import Notice, NoticeFilter, NoticeStatus, PlannedNotices, Result
 from veltrix.ports.notification.settings import Reason, Suppression
 
+pytestmark = pytest.mark.extended
+
 RFC822_HEADERS = {"content-type": "message/rfc822"}
 ONE_CLICK = b"List-Unsubscribe=One-Click"
 ONE_CLICK_MULTIPART = (

@@ -14,6 +14,8 @@ from tests.support.notification.provider import create_mail_provider
 from tests.support.notification.smtp import plain_mail
 from veltrix.adapters.smtp.answers import SmtpReply, classify_refusal
 
+pytestmark = pytest.mark.extended
+
 ACCOUNT_REJECTIONS = [
     "554 5.7.1 <ada@example.org>: Relay access denied",
     "454 4.7.1 <ada@example.org>: Relay access denied",

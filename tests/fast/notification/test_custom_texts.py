@@ -40,6 +40,8 @@ from veltrix.ports.notification.previews import Draft, Letter
 from veltrix.ports.notification.settings import NoticeTemplate
 from veltrix.texts import texts
 
+pytestmark = pytest.mark.extended
+
 PREVIEWS = TemplatePreviews(SENDER, TEXTS)
 ADA = Person("Ada Lovelace", "ada@example.org")
 ANNA = Person("Anna Müller", "anna@example.org", "de-AT")

@@ -54,6 +54,8 @@ from veltrix.encoding.public_facts import is_public
 from veltrix.formatting.formatter import Formatter
 from veltrix.site.common.payment_view import describe_cancellation, preview_cancellation
 
+pytestmark = pytest.mark.extended
+
 PAY_BY_TRANSFER = PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", days=7))
 PAY_AT_DOOR = PaymentTerms(at_door=True)
 HALF_REFUND_POLICY = (RefundStep(hours=1, percent=50),)

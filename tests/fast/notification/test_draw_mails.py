@@ -48,6 +48,8 @@ from veltrix.domain.orders.registration import Entry, RegistrationStatus
 from veltrix.encoding.encryption import AddressHashes, Person
 from veltrix.ports.notification.settings import Reason, Suppression
 
+pytestmark = pytest.mark.extended
+
 SECRET = "5e" * 32
 DRAW = Draw(NOW_MS + 3_600_000, beacon=False, commitment=protocol.commitment(SECRET, None))
 PAY_ONLINE = PaymentTerms(online=OnlinePayment(minutes=30))

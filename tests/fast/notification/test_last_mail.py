@@ -18,6 +18,8 @@ from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.ports.notification.channel import Attempt, SendOutcome
 from veltrix.ports.notification.notices import OPEN
 
+pytestmark = pytest.mark.extended
+
 HOUR_S = 3_600
 
 

@@ -55,6 +55,8 @@ from veltrix.notification.mail.prepared_template import locale_of
 from veltrix.notification.mail.renderer import Renderer, UnrenderableMail
 from veltrix.ports.branding import NO_BRANDING, Branding
 
+pytestmark = pytest.mark.extended
+
 ADA = Person("Ada Lovelace", "ada@example.org")
 ANNA = Person("Anna Müller", "anna@example.org", "de-AT")
 ORDER_WITH_GUEST = registration(seats=(SAMPLE_TICKETS[0], GUEST_TICKET))

@@ -19,7 +19,7 @@ from tests.support.site.my_tickets import wait_for_ticket_mails
 from tests.support.site.passing_on import ADA, BO, EVENT, link_in, transfer_harness
 from veltrix.invoices.content import title_of
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 TICKET_OR_WHOLE_ORDER = pytest.mark.parametrize("way", ["seat", "all"])
 PAYER_REFUND_TEXT = "What someone else paid is refunded to them."
 

@@ -17,6 +17,8 @@ from tests.support.notification.smtp import ACCEPTED, plain_mail
 from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.ports.notification.channel import SendOutcome
 
+pytestmark = pytest.mark.extended
+
 Script = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 LARGE_MESSAGE = b"Subject: big\r\n\r\n" + b"x" * 76 + b"\r\n" + (b"y" * 76 + b"\r\n") * 400_000
 """A message of about 31 MB, which does not fit into the socket buffers."""

@@ -30,6 +30,8 @@ from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome, Webho
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Reason, Suppression
 
+pytestmark = pytest.mark.extended
+
 
 async def test_webhook_goes_to_subscribed_endpoints_without_personal_data():
     webhooks = await WebhookHarness.build(

@@ -58,6 +58,8 @@ from veltrix.ports.client_statistics import BrokerFigures, ClientFigures
 from veltrix.ports.documents import Document
 from veltrix.ports.errors import TermsBehind, Unavailable
 
+pytestmark = pytest.mark.extended
+
 EXPECTED_BY_FAILURE = tomllib.loads(Path(__file__).with_name("failures.toml").read_text(encoding="utf-8"))
 STALE_TERMS_ERROR = (
     "etcd was restored or replaced: the ledger has newer terms. Run: veltrix cluster epoch raise --to 2"

@@ -13,6 +13,8 @@ from veltrix.observability.fields import ALWAYS, FIELDS
 from veltrix.observability.masking import is_masked_key
 from veltrix.observability.pipeline import FIRST_KEYS
 
+pytestmark = pytest.mark.extended
+
 LOGGER_METHODS = {"debug", "info", "warning", "error", "exception", "bind", "write"}
 # Arguments of the logging call itself, which do not become fields.
 IGNORED_KEYWORDS = {"exc_info"}

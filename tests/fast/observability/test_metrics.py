@@ -35,6 +35,8 @@ from veltrix.observability.merged import MergedPage, Values, values_of
 from veltrix.observability.metrics import Metrics
 from veltrix.observability.reference import reference
 
+pytestmark = pytest.mark.extended
+
 
 def test_metrics_page_matches_the_catalogue():
     metrics = Metrics()

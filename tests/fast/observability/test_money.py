@@ -10,6 +10,8 @@ import json
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 
+import pytest
+
 from tests.payment_doubles.double import Refused
 from tests.payment_doubles.stripe import KEY
 from tests.support.clock import wall_clock
@@ -39,6 +41,8 @@ from veltrix.ports.access import ApiKey
 from veltrix.ports.documents import Document
 from veltrix.ports.errors import Unavailable
 from veltrix.web.problems import Problem
+
+pytestmark = pytest.mark.extended
 
 WEBHOOK_PATH = "/payment-notices/stripe/acme"
 

@@ -19,6 +19,8 @@ from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord
 from veltrix.processing.batch import decide_batch, read_entries
 
+pytestmark = pytest.mark.extended
+
 TERM = Term(epoch=1, revision=1)
 """The fencing token that a writer to the ledger needs. These tests have only one writer."""
 

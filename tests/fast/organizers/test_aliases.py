@@ -9,6 +9,8 @@ from tests.support.console.forms import form_of
 from tests.support.series.series import create_weekly_series
 from veltrix.domain import limits
 
+pytestmark = pytest.mark.extended
+
 STORED_NAME = "veltrix-doctor"
 
 

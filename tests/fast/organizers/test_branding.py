@@ -15,6 +15,8 @@ from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
 from veltrix.domain.colours import contrast, shades_of
 
+pytestmark = pytest.mark.extended
+
 BRANDING = {
     "name": "Müller & <b>Söhne</b>",
     "colour": "#FFEE00",

@@ -13,6 +13,8 @@ from PIL import Image, ImageCms, ImageOps
 
 from veltrix.organizers.image_encoding import encode_logo, encode_picture
 
+pytestmark = pytest.mark.extended
+
 HEIC = Path(__file__).parents[2] / "support" / "organizers" / "photo.heic"
 """A 64 by 32 pixel photo in Display P3, red on the left and white on the right, marked for clockwise
 rotation.

@@ -19,6 +19,8 @@ from tests.support.console.browsing import running_console
 from tests.support.platform import EVENT, running_platform
 from veltrix.domain import limits
 
+pytestmark = pytest.mark.extended
+
 
 async def set_short_address(client: httpx.AsyncClient, event: str, word: str) -> httpx.Response:
     return await client.put(f"/v1/events/{event}/short-address", json={"word": word})

@@ -14,6 +14,8 @@ from tests.support.payments.restores import restorable_shop
 from tests.support.platform import order_body
 from tests.support.tasks.organization import advance_to_task_review, member, tasks_of_kind
 
+pytestmark = pytest.mark.extended
+
 DAY_MINUTES = 24 * 60
 COURSE = {
     "starts_at": "2031-03-10T18:00",

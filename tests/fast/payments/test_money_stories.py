@@ -28,6 +28,8 @@ from tests.support.money_stories.story import (
 )
 from tests.support.simulator.mutants.planting import Patch
 
+pytestmark = pytest.mark.extended
+
 SEEDS = range(1, 26)
 ADMISSION_SEEDS = (48, 50, 72, 78, 105)
 """Stories with approvals, draws and waitlists."""
@@ -71,7 +73,7 @@ def test_laws_hold_without_the_feed_and_with_restarts(fault, full):
 @pytest.mark.parametrize(
     "seed",
     [
-        CHANGED_AFTER_PREVIEW_SEED,
+        pytest.param(CHANGED_AFTER_PREVIEW_SEED, marks=pytest.mark.quick),
         *SEEDS,
         *ADMISSION_SEEDS,
         *range(FIRST_VENUE_SEED, FIRST_VENUE_SEED + 10),

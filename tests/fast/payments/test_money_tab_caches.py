@@ -18,6 +18,8 @@ from veltrix.payments.bank.refund_list import BankRefundList
 from veltrix.payments.lists import PaymentListOperations
 from veltrix.registrations.order_rows.reader import OrderRows
 
+pytestmark = pytest.mark.extended
+
 # The seed selects a story's theme: two stories about disputes and payouts, three general ones, one about
 # partial refunds, and one about cancelled days.
 SEEDS = (*BOOKS_SEEDS[:2], 1, 2, 6, PARTIAL_REFUNDS_EVERY, DAYS_EVERY)

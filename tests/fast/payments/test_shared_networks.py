@@ -20,6 +20,8 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.unpaid import NO_MAIL, UNPAID_LIMIT_EVENT, order, post, result
 from veltrix.domain import limits
 
+pytestmark = pytest.mark.extended
+
 SIXTY_SEATS = UNPAID_LIMIT_EVENT | {"pools": [{"key": "main", "capacity": 60}]}
 SIXTEEN_SEATS = UNPAID_LIMIT_EVENT | {
     "pools": [{"key": "main", "capacity": 16}],

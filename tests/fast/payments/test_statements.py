@@ -16,6 +16,8 @@ from tests.support.registrations.history import record_mail_notices
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from veltrix.domain.decider import NEWEST_RULES
 
+pytestmark = pytest.mark.extended
+
 BOB = {"name": "Bob", "email": "bob@example.org"}
 PRICES = {"std": 4000, "vip": 7000, "kid": 2000}
 HALF_REFUND_TERMS = {"refund_steps": [{"hours": 24, "percent": 50}]}

@@ -25,6 +25,8 @@ from tests.support.site.ticket_form import blank_form
 from veltrix.domain import limits
 from veltrix.payments.online.requested_polls import RequestedPolls
 
+pytestmark = pytest.mark.extended
+
 TWELVE_SEATS = UNPAID_LIMIT_EVENT | {"pools": [{"key": "main", "capacity": 12}]}
 
 

@@ -19,6 +19,8 @@ from veltrix.planning.model import simulate
 from veltrix.planning.prediction import predict
 from veltrix.planning.results import Resource
 
+pytestmark = pytest.mark.extended
+
 SEEDS = range(60)
 EIGHT_CORES_NO_TLS = replace(SETUP, tls=Tls.NONE, cores=8)
 

@@ -20,6 +20,8 @@ from veltrix.planning.prediction import MAX_SLOWDOWN, MIN_SLOWDOWN, predict, wit
 from veltrix.planning.results import ChangeKind, Resource, TroubleKind, Verdict
 from veltrix.planning.store import decode_calibration, load_calibration, save_calibration
 
+pytestmark = pytest.mark.extended
+
 RUSH = Situation(people=100_000, seats=2_000)
 
 

@@ -8,6 +8,7 @@ import grimp
 import pytest
 
 from tests.support.paths import ROOT, SOURCE
+from tests.support.tiers import Tier, may_contain
 
 # Tests of several packages at once, or of something that is not a package.
 CROSS_CUTTING = {"api", "clients", "cluster", "conformance", "deploy", "docs", "e2e", "project", "released"}
@@ -38,12 +39,12 @@ def test_tests_mirror_the_source(suite):
     assert folders - CROSS_CUTTING - packages() == set()
 
 
-def test_the_quick_suite_covers_every_tested_package():
-    """`tests/quick.txt` names only existing paths, and at least one for each package that has fast tests."""
-    paths = (ROOT / "tests/quick.txt").read_text(encoding="utf-8").split()
-    assert [path for path in paths if not (ROOT / path).exists()] == []
-    tested = {package for package in packages() if (ROOT / "tests/fast" / package).is_dir()}
-    assert tested - {path.split("/")[2] for path in paths} == set()
+def test_the_quick_tier_covers_every_tested_package():
+    """Each package that has fast tests has some in `make test`."""
+    fast = ROOT / "tests/fast"
+    quick = [file for file in fast.rglob("test_*.py") if may_contain(file, Tier.QUICK, ROOT)]
+    tested = {package for package in packages() if (fast / package).is_dir()}
+    assert tested - {file.relative_to(fast).parts[0] for file in quick} == set()
 
 
 def test_the_manual_lists_every_package():

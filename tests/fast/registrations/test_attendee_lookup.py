@@ -18,6 +18,8 @@ from tests.support.registrations.erasure import decryptable_data, erase
 from tests.support.rules_versions import VERSION_4
 from veltrix.ops.audit import audit
 
+pytestmark = pytest.mark.extended
+
 GINA = {"name": "Gina Guest", "email": "gina@example.org"}
 HUGO = {"name": "Hugo Guest", "email": "hugo@example.org"}
 

@@ -22,6 +22,8 @@ from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import order_body, parse_ndjson, running_platform
 from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec, write_export
 
+pytestmark = pytest.mark.extended
+
 QUESTIONS = [{"key": "phone", "label": "Phone"}, {"key": "zip", "label": "Post code"}]
 ANSWERS = {"phone": "01701234567", "zip": "01067"}
 

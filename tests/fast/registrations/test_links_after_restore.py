@@ -15,6 +15,8 @@ from tests.support.site.links import link_in
 from veltrix.domain.credentials import short_event
 from veltrix.domain.identifiers import received_id
 
+pytestmark = pytest.mark.extended
+
 CY = {"contact": order_body("Cy")["contact"]}
 LOST_VERSIONS = range(2, 6)
 """Holder versions that transfers after the backup could have issued. The buyer has version 1."""

@@ -17,6 +17,8 @@ from veltrix.spreadsheets.csv_writer import csv_line
 from veltrix.web.cursors import encode_cursor, parse_cursor
 from veltrix.web.problems import Problem
 
+pytestmark = pytest.mark.extended
+
 FIVE_SEATS_WITH_WAITLIST = {"pools": [{"key": "main", "capacity": 5}], "waitlist": {"size": 50}}
 
 

@@ -11,6 +11,8 @@ from tests.support.matrix.axes import Way, WayOut
 from tests.support.matrix.cells import cells_ending_with, cells_of
 from tests.support.matrix.playing import find_mismatches
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("way", Way)
 def test_every_way_to_a_ticket_matches_the_checkout_outcome_and_price(way, full):

@@ -19,6 +19,8 @@ from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from tests.support.series.priced_dates import PRICED
 
+pytestmark = pytest.mark.extended
+
 CORRECT_EMAIL = "ada@example.com"
 CORRECTION = {"contact": {"email": CORRECT_EMAIL}}
 FULL_REFUND_TERMS = {"returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}

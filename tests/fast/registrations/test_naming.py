@@ -21,7 +21,7 @@ from tests.support.site.order_page import fetch_page_text, main_text
 from tests.support.site.purchases import BALL, SUMMIT, SUMMIT_ORDER, TABLE_ORDER
 from tests.support.site.ticket_form import fetch_details_step
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 JOB = {"key": "job", "label": "Job", "kind": "text", "scope": "seat"}
 

@@ -15,6 +15,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.order_rows import Label
 from veltrix.registrations.order_rows.reader import OrderRows
 
+pytestmark = pytest.mark.extended
+
 ROOMY = {"pools": [{"key": "main", "capacity": 99}]}
 
 

@@ -14,6 +14,8 @@ from veltrix.ports.notification.notices import Notice, NoticeStatus, PlannedNoti
 from veltrix.registrations.people_index import PeopleIndex
 from veltrix.registrations.selections import select_registration_ids
 
+pytestmark = pytest.mark.extended
+
 
 async def search_names(platform, event, text, **query):
     """Return the contact names of the search results."""

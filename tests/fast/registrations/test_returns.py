@@ -22,6 +22,8 @@ from tests.support.series.series import create_weekly_series
 from tests.support.site.ticket_form import words
 from tests.support.slots import DAY_TICKETS, programme_item
 
+pytestmark = pytest.mark.extended
+
 GALA = PRICED_EVENT | {
     "categories": [
         {"key": "std", "price": {"amount_minor": 4000}},

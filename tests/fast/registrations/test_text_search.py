@@ -10,6 +10,8 @@ from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 from veltrix.registrations.text_search import TextSearch
 
+pytestmark = pytest.mark.extended
+
 
 async def order(platform, event, name="Ada", **changes):
     response = await platform.register(event, order_body(name) | changes)

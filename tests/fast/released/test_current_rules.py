@@ -23,6 +23,8 @@ from veltrix.lab.simulator.environment import override_limits
 from veltrix.lab.simulator.explore import seeds_with
 from veltrix.processing.batch import Poisoned
 
+pytestmark = pytest.mark.extended
+
 LAST_LEGACY_RULES = 10
 # Simulator seeds whose runs use the named features, two for each set.
 SEEDS = [

@@ -33,6 +33,8 @@ from veltrix.observability.metrics import Metrics
 from veltrix.ops.stores import audit_journal
 from veltrix.registrations.order_rows.reader import OrderRows
 
+pytestmark = pytest.mark.extended
+
 PARTITIONS = 16
 
 

@@ -13,6 +13,8 @@ from veltrix.domain import limits
 from veltrix.ports.order_rows import Label
 from veltrix.registrations.order_rows.reader import OrderRows
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.folder.name)
 async def test_rows_from_a_releases_facts_equal_its_ledger(release, tmp_path, monkeypatch):

@@ -18,6 +18,8 @@ from tests.support.filling.money import MERCHANT, PRICE_MINOR
 from tests.support.released.questions import is_refusal, unanswered
 from tests.support.released.stored import RELEASES, RequestKey, Responses, unexplained_differences
 
+pytestmark = pytest.mark.extended
+
 FIRST_COMPLETE = [release.folder.name for release in RELEASES].index("0.7.0")
 
 

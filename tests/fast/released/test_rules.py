@@ -52,6 +52,7 @@ def test_every_released_rules_version_is_recorded():
     )
 
 
+@pytest.mark.extended
 def test_released_rules_decide_as_recorded(recording: Recording):
     """Every record of every log gets the recorded decision, and the recorded facts byte for byte."""
     reports = [report for report in map(first_difference, recording.logs) if report is not None]

@@ -15,7 +15,7 @@ from tests.support.series.date_changes import submit_date_change
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.domain import limits
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 def files_for(platform, name):

@@ -15,7 +15,11 @@ from tests.support.site.order_page import fetch_page_text
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.notices import paying_previous_holders
 
-pytestmark = [pytest.mark.usefixtures("nothing_is_cached"), pytest.mark.parametrize("whole", [True, False])]
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.usefixtures("nothing_is_cached"),
+    pytest.mark.parametrize("whole", [True, False]),
+]
 PAID_ONLINE = {"payment": {"online": {}}, "categories": [{"key": "std", "price": {"amount_minor": 2500}}]}
 
 

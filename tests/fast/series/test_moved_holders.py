@@ -9,7 +9,7 @@ from tests.support.series.passes import post_as_holder
 from tests.support.series.priced_series import accepted, paid_order, priced_series, ticket_type
 from veltrix.series.rebooking.replacement import Replacements
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 TABLES = {"categories": [ticket_type("std", 10000, admits=4)], "passing_on": True}
 
 

@@ -31,7 +31,7 @@ from tests.support.site.order_page import main_text
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.series.rebooking.job import RebookingJob
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 HALF_PRICE_CODE = {"code": "HALF", "discount": {"percent": 50}}
 DIET = {"key": "diet", "label": "Diet", "required": True, "scope": "seat"}
 

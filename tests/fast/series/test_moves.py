@@ -17,6 +17,8 @@ from tests.support.series.date_changes import create_rebookable_series
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from tests.support.slots import programme_item
 
+pytestmark = pytest.mark.extended
+
 ROOM = programme_item("room", "19:00", "std", count=4)
 SECOND_SLOT = [{"category": "std", "slot": "room/2"}]
 AN_HOUR_LATER = {"begins": "2031-03-18T20:00", "ends": "2031-03-18T22:00"}

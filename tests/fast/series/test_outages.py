@@ -24,6 +24,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.records.bookings import BookingStage
 from veltrix.series.passes.visits import PassVisits
 
+pytestmark = pytest.mark.extended
+
 with_processing_and_log_outage = pytest.mark.parametrize("part", ["processing", "log"])
 with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 RECOVERY_S = 120

@@ -16,7 +16,7 @@ from tests.support.series.series import create_weekly_series, fetch_dates
 from tests.support.site.order_page import main_text
 from tests.support.slots import escape_room, programme_item
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 ROOM = {
     "pools": [{"key": "main", "capacity": 18}],

@@ -36,7 +36,7 @@ from veltrix.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebook
 from veltrix.series.rebooking.replacement import Replacements
 from veltrix.web.problems import Problem
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 PRICED = TRANSFER_PAYMENT | {"categories": EVENT["categories"], "returning": True}
 BOB = {"contact": order_body("Bob")["contact"]}

@@ -22,6 +22,8 @@ from veltrix.schemas.recurrence_input import read_recurrence, written_rule
 from veltrix.series.recurrence_text import describe_recurrence
 from veltrix.texts import LANGUAGES
 
+pytestmark = pytest.mark.extended
+
 FIRST_START = "2031-03-18T19:00"
 
 

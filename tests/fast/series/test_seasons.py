@@ -20,7 +20,7 @@ from tests.support.series.changes import series_mails
 from tests.support.series.date_changes import fetch_registration, submit_date_change
 from tests.support.series.series import fetch_dates, wait_for_series
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 FULL_REFUND_STEP = {"hours": 48, "percent": 100}
 

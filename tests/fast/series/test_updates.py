@@ -24,6 +24,8 @@ from veltrix.series.occurrence_generator import OccurrenceGenerator
 from veltrix.series.updates import SeriesUpdates
 from veltrix.web.problems import Problem
 
+pytestmark = pytest.mark.extended
+
 
 async def test_update_applies_to_later_and_future_dates_with_one_mail_per_person():
     async with running_platform() as platform:

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from tests.support.console.browsing import running_console
 from tests.support.platform import new_idempotency_key, order_body
+
+pytestmark = pytest.mark.extended
 
 
 async def test_content_type_is_ignored_when_an_optional_body_is_absent():

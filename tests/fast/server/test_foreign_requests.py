@@ -9,6 +9,8 @@ import pytest
 
 from tests.support.platform import new_idempotency_key, order_body, running_platform
 
+pytestmark = pytest.mark.extended
+
 ACCEPT_PATCH = "application/merge-patch+json, application/json"
 JSON = {"content-type": "application/json"}
 

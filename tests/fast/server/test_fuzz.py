@@ -13,6 +13,8 @@ from hypothesis import strategies as st
 from tests.support.platform import EVENT, Platform, order_body, running_platform
 from veltrix.observability.logging import ERROR, captured
 
+pytestmark = pytest.mark.extended
+
 JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=20),
     lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(max_size=10), inner, max_size=4),

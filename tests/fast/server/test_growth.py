@@ -12,7 +12,7 @@ from tests.support.platform import Platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.ports.registration import ConsolePorts
 
-pytestmark = pytest.mark.machine_date  # each workload sets the clock itself
+pytestmark = [pytest.mark.extended, pytest.mark.machine_date]  # each workload sets the clock itself
 
 
 def _costs(tmp_path_factory, workloads, **history) -> dict[str, list[Costs]]:

@@ -14,6 +14,7 @@ from importlib.resources import files
 
 import jsonschema_rs
 import msgspec
+import pytest
 
 from tests.support.paths import GOLDEN
 from tests.support.platform import Platform, running_platform
@@ -25,6 +26,8 @@ from veltrix.server.openapi_enums import name_constants
 from veltrix.server.openapi_examples import MISSING_EXAMPLE_PREFIX
 from veltrix.server.openapi_schemas import FIELD_ENUMS, field_descriptions
 from veltrix.web.problem_codes import STATUS
+
+pytestmark = pytest.mark.extended
 
 APP = Platform().service.app
 

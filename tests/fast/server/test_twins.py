@@ -25,7 +25,7 @@ def played(name, seed):
 @pytest.mark.parametrize(
     ("name", "seed"),
     [
-        pytest.param(name, seed, marks=[pytest.mark.slow] if number else [])
+        pytest.param(name, seed, marks=pytest.mark.extended if number else pytest.mark.quick)
         for name, twin in TWINS.items()
         for number, seed in enumerate(twin.seeds)
     ],
@@ -35,6 +35,7 @@ def test_both_installations_show_the_same(name, seed):
     assert not failure, failure
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", TWINS)
 def test_every_allowed_difference_is_needed(name):
     rows = TWINS[name].may_differ
@@ -53,7 +54,7 @@ def test_story_has_every_vat_change_and_reads_every_kind_of_output():
         assert any(label in output.label for output in outputs), label
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_restart_twin_finds_a_field_that_is_not_stored(monkeypatch):
     monkeypatch.setattr(
         schema, "decode_stored_spec", lambda row: decode_stored_spec(row) | {"vat": VatHistory()}

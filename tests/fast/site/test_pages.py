@@ -18,6 +18,8 @@ from tests.support.site.outline import Outline
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.texts import texts
 
+pytestmark = pytest.mark.extended
+
 FORM: dict[str, Any] = {
     "version": 1,
     "questions": [

@@ -14,6 +14,8 @@ from tests.support.payments.shop import create_held_order, online_shop
 from tests.support.site.paying_crowd import DistantProvider, paying_crowd
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
+pytestmark = pytest.mark.extended
+
 GOAL_S = 3
 HAND_OVER_S = 1.4
 KAFKA_TIMEOUT_S = 10

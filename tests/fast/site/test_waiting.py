@@ -31,6 +31,8 @@ from veltrix.web.meters import NoMeters
 from veltrix.web.public_path import PublicPath
 from veltrix.web.requests import HttpResponse
 
+pytestmark = pytest.mark.extended
+
 FAILOVER_S = 21
 ADA = {"name": "Ada", "email": "ada@example.org", "s0.category": "std"}
 WEBHOOK = {"url": "https://example.org/hook", "description": "Two\nlines & <more>"}

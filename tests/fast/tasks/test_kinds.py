@@ -27,6 +27,8 @@ from tests.support.tasks.organization import (
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.tasks.kinds import TaskKind
 
+pytestmark = pytest.mark.extended
+
 NEVER_NOTIFIED = {"postponed", "practice", "test_account"}
 """Tasks about test payments, which are listed but cause neither a webhook nor a mail."""
 NOT_MAILED = {"mail_not_set_up", "mail_failing", "mail_deferred"}

@@ -28,6 +28,8 @@ from tests.support.tasks.organization import (
 from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
 
+pytestmark = pytest.mark.extended
+
 DAY_MINUTES = 24 * 60
 
 

@@ -19,6 +19,8 @@ from tests.support.languages import round_trip, translate
 from veltrix.texts import CATALOGUES, LANGUAGES, as_message_template, texts
 from veltrix.texts.catalogues import Entry, entries, is_usable
 
+pytestmark = pytest.mark.extended
+
 TEMPLATE = r"""msgid ""
 msgstr "Content-Type: text/plain; charset=UTF-8\n"
 

@@ -45,6 +45,8 @@ from veltrix.site.tickets.my_tickets import ListedRegistration, MyTicketsMail
 from veltrix.tasks.announcer import SaleLine, SummaryMail, TasksMail
 from veltrix.texts import LANGUAGES, texts
 
+pytestmark = pytest.mark.extended
+
 FOLDER = files("veltrix.formatting") / "templates"
 TITLE, URL, DAY, AMOUNT = "Rock & <Roll>", "https://example.org/r/1", "4 May, 10:00", "€5.00"
 ACCOUNT = BankTransfer(account_holder="Club", iban="DE02120300000000202051", bic="BYLADEM1001", days=7)

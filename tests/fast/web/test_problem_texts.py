@@ -21,6 +21,8 @@ from veltrix.web.problem_codes import REFUSALS, STATUS, fault_text, problem_text
 from veltrix.web.problems import Problem
 from veltrix.web.requests import decode_body
 
+pytestmark = pytest.mark.extended
+
 PACKAGE = Path(veltrix.__file__).parent
 
 

@@ -52,6 +52,8 @@ from veltrix.web.problem_codes import STATUS, problem_text
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
+pytestmark = pytest.mark.extended
+
 PAST_SALES_WINDOW = {"opens_at": "2020-01-01T00:00:00Z", "closes_at": "2020-02-01T00:00:00Z"}
 FUTURE_SALES_WINDOW = {"opens_at": "2031-01-01T00:00:00Z"}
 HELD_UNTIL_ORGANIZER_CONFIRMS = {"holds": {"ttl_s": 600, "registrant_may_confirm": False}}

@@ -65,6 +65,7 @@ async def test_user_text_that_looks_like_a_link_is_not_prefixed():
         assert "href=&#34;/e/1&#34;" in (await platform.public.get(f"/e/{event}")).text
 
 
+@pytest.mark.extended
 async def test_console_sign_in_works_under_the_prefix():
     async with running_console(fast_settings(base_url="http://example.org/tickets")) as (
         _,

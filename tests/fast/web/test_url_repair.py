@@ -11,6 +11,8 @@ import pytest
 from tests.support.platform import running_platform
 from veltrix.web.url_repair import lenient_query, repair_url
 
+pytestmark = pytest.mark.extended
+
 ACCEPT_HTML = {"accept": "text/html,application/xhtml+xml,*/*;q=0.8"}
 LINK = "r1mz4d2r7l3a"
 TRACKING_QUERIES = [

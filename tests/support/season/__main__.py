@@ -14,7 +14,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6), help="the first seed")
     parser.add_argument("--count", type=int, default=1, help="how many seasons")
-    parser.add_argument("--short", action="store_true", help="play three weeks, as `make test` does")
+    parser.add_argument("--short", action="store_true", help="play three weeks, as the tests do")
     parser.add_argument("--trace", action="store_true", help="print steps, faults, requests and logs")
     options = parser.parse_args()
     failed = []

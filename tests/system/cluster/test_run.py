@@ -14,6 +14,7 @@ from collections import Counter
 from email import message_from_bytes
 
 import httpx
+import pytest
 
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.running import (
@@ -45,6 +46,7 @@ allow_networks = ["127.0.0.0/8"]
 """
 
 
+@pytest.mark.quick
 async def test_each_service_can_stop_while_the_others_continue(cluster):
     """Without processing, requests are queued (202).
 

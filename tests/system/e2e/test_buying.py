@@ -8,6 +8,8 @@ from veltrix.formatting.formats import STANDARD_LANGUAGES
 from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
 
+pytestmark = pytest.mark.quick
+
 EVENT = {
     "slug": "evening",
     "title": "Evening",

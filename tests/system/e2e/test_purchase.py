@@ -7,8 +7,12 @@ import html
 import re
 from email import message_from_bytes, policy
 
+import pytest
+
 from tests.support.console.forms import form_of
 from tests.support.e2e.running import until
+
+pytestmark = pytest.mark.quick
 
 BUYER = {"name": "Ada Lovelace", "email": "ada@example.org"}
 

@@ -24,6 +24,8 @@ from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 
+pytestmark = pytest.mark.extended
+
 SLOW_BEHAVIOURS = [acts.hang, acts.drip(status_line=True)]
 
 

@@ -31,6 +31,8 @@ from veltrix.outbound.guard import Guard
 from veltrix.ports.notification.channel import SendOutcome, WebhookPost
 from veltrix.ports.notification.settings import Scheme
 
+pytestmark = pytest.mark.extended
+
 LOOPBACK = ("127.0.0.0/8", "::1/128")
 BODY = b'{"specversion":"1.0","id":"0-1"}'
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"

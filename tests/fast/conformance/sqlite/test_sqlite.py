@@ -54,6 +54,8 @@ from veltrix.ports.errors import Mismatch, OutcomeUnknown, PortError, Rejected, 
 from veltrix.ports.log import Record
 from veltrix.ports.notification.notices import NoticeStatus, PlannedNotices
 
+pytestmark = pytest.mark.extended
+
 STORES: list[Any] = [SqliteLog, SqliteLedger, SqliteNotices, SqliteVault, AccessFile, SqliteCoordinator]
 for_each_store = pytest.mark.parametrize("store", STORES, ids=lambda store: store.__name__)
 

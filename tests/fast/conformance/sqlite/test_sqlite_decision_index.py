@@ -32,6 +32,8 @@ from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.ports.errors import Rejected
 from veltrix.ports.queries import Filter
 
+pytestmark = pytest.mark.extended
+
 BEYOND_LOG_END = 1 << 47
 """An offset above that of every decision in these tests."""
 

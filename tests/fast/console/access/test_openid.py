@@ -21,6 +21,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.identity import Request
 from veltrix.ports.members import Role
 
+pytestmark = pytest.mark.extended
+
 
 def openid_client(provider, secret=SECRET):
     return OpenIdProvider(provider.url, CLIENT, secret, "Example ID", SystemClock())

@@ -9,6 +9,8 @@ from tests.support.platform import EVENT
 from veltrix.console.common.api import key_of
 from veltrix.ports.members import Role
 
+pytestmark = pytest.mark.extended
+
 
 def bearer(secret):
     return {"authorization": f"Bearer {secret}"}

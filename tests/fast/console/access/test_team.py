@@ -17,6 +17,8 @@ from veltrix.console.common.sessions import Profile
 from veltrix.domain import limits
 from veltrix.ports.members import Role
 
+pytestmark = pytest.mark.extended
+
 SIGN_IN_TOKEN_CHARS = 43
 SIGN_INS_PER_ADDRESS = 5
 GRACE = {"name": "Grace", "email": "grace@example.org", "role": "manager"}

@@ -21,6 +21,8 @@ from veltrix.domain.events.event import Day
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.schedules import describe_days, list_days
 
+pytestmark = pytest.mark.extended
+
 COURSE_FORM = {"kind": "course", "title": "Clay", "begins": "2031-01-16T18:00", "time_zone": "UTC"}
 DAYS_AND_START_HOURS = (10, 18), (17, 19), (24, 18)
 PRICE_FIELDS = {"price": "180", "currency": "EUR", "at_door": "1"}

@@ -25,6 +25,8 @@ from veltrix.ports.members import Role
 from veltrix.schemas.plans import Estimate, MeasurementStatus, PlanOut, prediction_out
 from veltrix.texts import CONSOLE_LANGUAGES, texts
 
+pytestmark = pytest.mark.extended
+
 LARGE_EVENT = {"pools": [{"key": "main", "capacity": 2_000}]}
 
 

@@ -53,6 +53,8 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.errors import Rejected
 from veltrix.ports.members import Role
 
+pytestmark = pytest.mark.extended
+
 
 async def refund_dialog(browser) -> str:
     """Return the online refund dialog that the open person page links to."""

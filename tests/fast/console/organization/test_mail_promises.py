@@ -11,6 +11,8 @@ from tests.support.imports.files import import_file
 from tests.support.messaging.accounts import mail_account_harness, until
 from tests.support.platform import fast_settings, order_body
 
+pytestmark = pytest.mark.extended
+
 
 async def test_no_dialog_promises_a_mail_while_mail_is_not_set_up():
     async with running_console(fast_settings(mail_leaves=False)) as (platform, _, sign_in):

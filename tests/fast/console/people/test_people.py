@@ -26,6 +26,8 @@ from veltrix.ports.members import Role
 from veltrix.ports.notification.notices import BOOKED_TOGETHER, NoticeStatus, Result
 from veltrix.texts import CONSOLE_LANGUAGES, texts
 
+pytestmark = pytest.mark.extended
+
 
 async def create_paid_event(platform):
     return await platform.open_event(

@@ -24,6 +24,8 @@ from veltrix.schemas.recurrence import WEEKDAY_CODES, Recurrence
 from veltrix.schemas.recurrence_input import read_recurrence
 from veltrix.texts import texts
 
+pytestmark = pytest.mark.extended
+
 SERIES_LABELS = texts("en", "console")["series"]
 FIRST_START = "2031-03-18T19:00"
 

@@ -16,7 +16,7 @@ from tests.support.series.series import advance_clock_to, create_weekly_series, 
 from tests.support.site.conference import ACCOUNT
 from veltrix.series.three_way_merge import merged_hall
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 IN_LAST_ROW = {"seats": [{"category": "std", "spot": "/B/1"}]}
 
 

@@ -12,6 +12,8 @@ import re
 from datetime import UTC, datetime, timedelta
 from html import unescape
 
+import pytest
+
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails, running_console
 from tests.support.console.opening import PAID, SELLER
@@ -25,6 +27,8 @@ from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.domain import limits
 from veltrix.ports.members import Role
+
+pytestmark = pytest.mark.extended
 
 FIRST_DATE_TIMES = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
 

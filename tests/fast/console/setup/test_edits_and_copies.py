@@ -13,6 +13,8 @@ from tests.support.rescheduling import (
 )
 from tests.support.slots import DAY_TICKETS
 
+pytestmark = pytest.mark.extended
+
 TOWN_HALL = {"default": "en", "values": {"en": "Town Hall", "de": "Rathaus"}}
 
 

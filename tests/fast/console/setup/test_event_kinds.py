@@ -27,6 +27,8 @@ from tests.support.platform import order_body
 from tests.support.series.series import fetch_dates, wait_for_series
 from tests.support.slots import EVENING, MUSEUM, slot_order_body
 
+pytestmark = pytest.mark.extended
+
 MEETUP = {"kind": "free", "begins": "2031-01-20T14:00", "ends": "2031-01-20T19:00"}
 
 

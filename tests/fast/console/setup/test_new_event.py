@@ -50,6 +50,7 @@ async def test_event_is_created_as_draft_and_opened_in_console():
         assert "Müller&#39;s Dev Days" in await ada.open("/console")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
 @pytest.mark.parametrize(
     "kind", [kind for kind in PRESETS if kind not in ("appointments", "performances", "tours")]

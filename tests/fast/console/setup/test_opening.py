@@ -18,6 +18,8 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.notification.accounts import MailState
 
+pytestmark = pytest.mark.extended
+
 
 async def test_paid_event_needs_seller_details_once_before_opening():
     async with running_console() as (platform, _, sign_in):

@@ -12,6 +12,8 @@ from tests.support.console.browsing import running_console, submit_without_confi
 from tests.support.rescheduling import EVENT_WITH_SLOTS, EventClient, open_event_client, settle
 from tests.support.slots import DAY_TICKETS, EVENING
 
+pytestmark = pytest.mark.extended
+
 ONE_HOUR_LATER = {"begins": "2031-10-04T20:00", "ends": "2031-10-04T23:00"}
 FESTIVAL = {"starts_at": "2031-06-06T12:00", "ends_at": "2031-06-08T18:00"}
 CLOCK_CHANGE_NIGHT = {"starts_at": "2031-10-25T20:00", "ends_at": "2031-10-26T08:00"}

@@ -10,6 +10,8 @@ builds, is still accepted. `q0.` prefixes the first question's fields and `back.
 import re
 from datetime import UTC, datetime, timedelta
 
+import pytest
+
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.platform import order_body
@@ -18,6 +20,8 @@ from veltrix.console.setup.settings_dialogs import SETTINGS_DIALOGS
 from veltrix.encoding.public_facts import rfc3339
 from veltrix.ports.members import Role
 from veltrix.web.form_merging import field_hashes
+
+pytestmark = pytest.mark.extended
 
 FULL_EVENT = {
     "title": {"default": "de", "values": {"de": "Fest", "en": "Party"}},

@@ -12,7 +12,7 @@ from tests.support.platform import notices_of, order_body
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from tests.support.site.ticket_form import fetch_details_step, fetch_html
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 DINNER_EVENT = {
     "title": "Dinner",
     "description": "Three courses",

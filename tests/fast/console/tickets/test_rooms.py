@@ -12,7 +12,7 @@ from tests.support.rescheduling import EventClient, open_event_client, settle
 from tests.support.series.series import fetch_dates
 from tests.support.slots import EVENING, escape_room
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 async def start_times(event):

@@ -25,7 +25,7 @@ from veltrix.console.tickets.hall_edits import with_rows
 from veltrix.domain import limits
 from veltrix.domain.seats.hall import parse_hall
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 ONE_TICKET_TYPE = {"categories": [{"key": "std"}]}
 ROWS_FORM = {"rows": "A-C", "seats": "6", "aisles": "3"}
 

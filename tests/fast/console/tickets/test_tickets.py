@@ -25,6 +25,8 @@ from veltrix.console.tickets.form_fields import fields_of
 from veltrix.ports.members import Role
 from veltrix.schemas.events import EventOut
 
+pytestmark = pytest.mark.extended
+
 CONFERENCE: dict[str, Any] = {
     "time_zone": "Europe/Berlin",
     "pools": [

@@ -29,6 +29,8 @@ from veltrix.lab.browsers.report import as_json, print_tables
 from veltrix.lab.load.client import ClientError
 from veltrix.lab.load.options import LoadOptions, Mix, Payment
 
+pytestmark = pytest.mark.extended
+
 FREE_EVENT = {"categories": [{"key": "std", "title": "Standard"}], "waitlist": None}
 
 
@@ -73,6 +75,7 @@ async def test_report_matches_the_ledger_and_counts_every_request(payment, resul
     assert re.search(r"all saw their result after +never", console.file.getvalue())
 
 
+@pytest.mark.quick
 async def test_times_count_from_the_arrival_until_the_page_appears(monkeypatch):
     """The order's page appears before its script is loaded."""
     load_files = Browser.load_assets

@@ -12,6 +12,8 @@ from veltrix.lab.invariants.history import Kind, Outcome
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import LoadOptions, Mix
 
+pytestmark = pytest.mark.extended
+
 MIX = Mix(duplicates=0.2, retries=0.2, other_bodies=0.1, again=0.2, cancels=0.2)
 
 

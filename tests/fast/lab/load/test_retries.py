@@ -19,6 +19,8 @@ from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions, Mix
 from veltrix.lab.load.report import as_json
 
+pytestmark = pytest.mark.extended
+
 MIX = Mix(duplicates=0.2, retries=0.2, other_bodies=0.1, again=0.2, cancels=0.2)
 
 

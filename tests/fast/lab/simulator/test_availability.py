@@ -23,6 +23,8 @@ from veltrix.lab.simulator.availability.profile import (
     load,
 )
 
+pytestmark = pytest.mark.extended
+
 BEHAVIOUR = Behaviour(held_s=10, patience_s=60, dedupe=True, decided_late=0.0, decided_per_s=100)
 """During an outage, the server holds a request for 10 s before refusing it. Clients give up after 60 s."""
 

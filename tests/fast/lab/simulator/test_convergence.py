@@ -11,6 +11,8 @@ from veltrix.lab.invariants.online import PaymentAtProvider
 from veltrix.lab.simulator.shop import Shop
 from veltrix.ports.documents import Document
 
+pytestmark = pytest.mark.extended
+
 NOW_MS = 1_000_000
 
 

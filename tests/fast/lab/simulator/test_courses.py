@@ -9,8 +9,12 @@ from __future__ import annotations
 
 from itertools import islice
 
+import pytest
+
 from veltrix.lab.simulator.explore import run, run_plan, seeds_with
 from veltrix.lab.simulator.scenarios import Scenario, from_text, to_text
+
+pytestmark = pytest.mark.extended
 
 SIMULATED_S = 10.0
 

@@ -15,6 +15,8 @@ from veltrix.lab.simulator.disasters.run import DISASTERS
 from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, features_of, run, run_plan, seeds_with
 from veltrix.lab.simulator.scenarios import Scenario, from_text, to_text
 
+pytestmark = pytest.mark.extended
+
 SIMULATED_S = 10.0
 
 

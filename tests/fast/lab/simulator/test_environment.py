@@ -22,6 +22,8 @@ from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.ports import simulated
 from veltrix.ports.simulated import MARKS, SITES, buggify, sometimes
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize(
     "guarded_call", [time.time, lambda: os.urandom(1), random.random, uuid.uuid4, Random]

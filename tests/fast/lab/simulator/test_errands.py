@@ -24,6 +24,8 @@ from veltrix.lab.simulator.explore import (
 from veltrix.lab.simulator.plans import Plan, PlannedWorkload
 from veltrix.web.meters import NoMeters
 
+pytestmark = pytest.mark.extended
+
 PLAIN_SEED = next(seed for seed in seeds_with(["errands"], FIRST_ERRANDS_SEED) if len(features_of(seed)) == 3)
 """A seed that enables errands and only two other workload features."""
 

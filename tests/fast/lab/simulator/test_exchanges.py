@@ -9,8 +9,12 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from veltrix.lab.invariants.history import Attempt, Outcome
 from veltrix.lab.simulator.exchanges import Exchange, arrivals_by_partition, attempts_of, expand_imports
+
+pytestmark = pytest.mark.extended
 
 
 def import_rows(*names: str) -> list[dict[str, Any]]:

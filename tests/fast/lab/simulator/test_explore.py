@@ -14,6 +14,8 @@ import pytest
 
 from veltrix.lab.simulator.explore import Run, features_of, run, seeds_with
 
+pytestmark = pytest.mark.extended
+
 SEEDS = [0, 4, 6]
 SIMULATED_S = 8.0
 

@@ -28,6 +28,8 @@ from veltrix.lab.simulator.plans import Plan
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.simulated import SITES
 
+pytestmark = pytest.mark.extended
+
 HOST_KINDS = ("registration", "processing", "notification")
 FAULTS_NEEDING_A_COMMIT = {"late_writes", "stuck_write"}
 """Faults that wait for a commit before they do anything, and there is nothing to commit here."""

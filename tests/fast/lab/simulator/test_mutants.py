@@ -12,6 +12,8 @@ import pytest
 from tests.support.simulator.mutants.catalogue import MUTANTS
 from tests.support.simulator.mutants.planting import Mutant, Patch, StalePatchError, check
 
+pytestmark = pytest.mark.extended
+
 DETECTABLE_MUTANTS = [mutant for mutant in MUTANTS.values() if not mutant.equivalent]
 QUICK_MUTANTS = [mutant for mutant in DETECTABLE_MUTANTS if not mutant.rare]
 """The mutants that short runs detect. `make mutants` covers the rare ones."""

@@ -10,6 +10,8 @@ from tests.support.season.play import play
 from tests.support.season.programme import EVENT_HOUR, SHORT_SEASON, Entry, publish
 from tests.support.season.timekeeper import DAY_S, time_of
 
+pytestmark = pytest.mark.extended
+
 NO_FAULTS = {None: 1}
 
 

@@ -7,7 +7,11 @@ Each run simulates ten seconds of traffic and must end without invariant violati
 
 from itertools import islice
 
+import pytest
+
 from veltrix.lab.simulator.explore import FIRST_RESERVED_SEATS_SEED, run, seeds_with
+
+pytestmark = pytest.mark.extended
 
 
 def test_reserved_seat_invariants_hold_under_faults(full: bool):

@@ -4,9 +4,13 @@ and fault injection sites that the failure needs.
 
 from __future__ import annotations
 
+import pytest
+
 from veltrix.lab.simulator.faults import Strike
 from veltrix.lab.simulator.plans import Plan, Visit
 from veltrix.lab.simulator.shrink import Shrinker, kind_of
+
+pytestmark = pytest.mark.extended
 
 
 def large_plan() -> Plan:

@@ -20,6 +20,7 @@ SEEDS_MIN = 3
 SIMULATED_S = 10.0
 
 
+@pytest.mark.quick
 def test_seed_sweep_finds_no_violations(record_property, full: bool):
     base = int(time.time()) * 1_000 if full else BASE_SEED
     print("from seed", base)  # noqa: T201 - shown when this fails in any way

@@ -15,6 +15,8 @@ from tests.support.draws import open_draw
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import Buyer, restorable_shop
 
+pytestmark = pytest.mark.extended
+
 
 async def event_status(shop, event):
     return (await shop.get(f"/v1/events/{event}"))["status"]

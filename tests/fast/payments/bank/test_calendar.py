@@ -16,6 +16,8 @@ from tests.support.platform import EVENT, notices_of, order_body
 from tests.support.tasks.causes import starting_in
 from tests.support.tasks.organization import advance_to_task_review, member, tasks_of_kind
 
+pytestmark = pytest.mark.extended
+
 DAY_MINUTES = 24 * 60
 DEADLINE_SETTINGS = TRANSFER_PAYMENT | {"transfers_in_time": True, "transfer_grace_days": 7}
 

@@ -14,6 +14,8 @@ from tests.support.platform import order_body
 from tests.support.series.course_transfers import invoicing_platform, reference_on
 from tests.support.site.order_page import amounts_by_kind
 
+pytestmark = pytest.mark.extended
+
 BUYER = {"name": "Ada", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
 
 

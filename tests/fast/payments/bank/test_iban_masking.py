@@ -12,6 +12,8 @@ from veltrix.formatting.formats import format_iban
 from veltrix.ports.members import Role
 from veltrix.schemas.iban_masking import mask_ibans_in
 
+pytestmark = pytest.mark.extended
+
 PAYER_IBAN, UNMATCHED_PAYMENT_IBAN, IBAN_IN_PURPOSE = (
     "DE75512108001245126199",
     "NL91ABNA0417164300",

@@ -14,6 +14,8 @@ from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClie
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import order_body
 
+pytestmark = pytest.mark.extended
+
 STRANGER_ACCOUNT = {"account_holder": "Somebody", "iban": OTHER_IBAN}
 
 

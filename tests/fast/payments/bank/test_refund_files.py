@@ -27,6 +27,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.records.refund_accounts import BankAccount, EnteredAccount
 from veltrix.schemas.payment_methods import is_sepa
 
+pytestmark = pytest.mark.extended
+
 SCHEMA = Path(sepaxml.__file__).parent / "schemas/pain.001.001.09.xsd"
 NAMESPACES = {"": "urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"}
 

@@ -25,6 +25,8 @@ from veltrix.ports.documents import Selection
 from veltrix.records.store import RecordStore
 from veltrix.web.problems import Problem
 
+pytestmark = pytest.mark.extended
+
 THIRD_IBAN = "DE02120300000000202051"
 
 

@@ -15,6 +15,8 @@ from tests.support.platform import running_platform
 from tests.support.series.series import advance_clock_to
 from tests.support.site.passing_on import transfer_harness
 
+pytestmark = pytest.mark.extended
+
 
 async def send_file(refund_client):
     """Create a SEPA refund file, mark it as sent, and return its API path."""

@@ -9,6 +9,8 @@ from tests.support.registrations.retention import advance_past_event
 from veltrix.domain.commands import Actor, EndEvent, Envelope, ExpireHold
 from veltrix.domain.identifiers import command_id, partition_of
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 async def platform():

@@ -16,6 +16,8 @@ from veltrix.domain import limits
 from veltrix.domain.commands import ReversePayment
 from veltrix.web.problems import Problem
 
+pytestmark = pytest.mark.extended
+
 ROW_WITHOUT_REFERENCE = f"2026-04-20,25.00,Kim Miller,{IBAN},Concert"
 
 

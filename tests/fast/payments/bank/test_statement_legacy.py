@@ -26,6 +26,8 @@ from veltrix.ports.paging import find_events
 from veltrix.ports.queries import Filter
 from veltrix.records.store import RecordStore
 
+pytestmark = pytest.mark.extended
+
 ADA = "Ada Example,DE89370400440532013000"
 BOB = "Bob Sample,DE02120300000000202051"
 

@@ -15,6 +15,8 @@ from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 async def payments_client():

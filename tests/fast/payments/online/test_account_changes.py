@@ -11,6 +11,8 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import Buyer, balance, restorable_shop
 from tests.support.platform import order_body
 
+pytestmark = pytest.mark.extended
+
 ALL_METHODS = {"online": {}, "transfer": BANK, "at_door": True}
 MARCH, APRIL = "2031-03", "2031-04"
 # `balance` returns the euro amounts on the monthly export's "Provider balance" sheet, keyed by the first word

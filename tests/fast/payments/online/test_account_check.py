@@ -15,6 +15,8 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.account_checks import replay
 from tests.support.payments.restores import restorable_shop
 
+pytestmark = pytest.mark.extended
+
 CHECK_PATH = "/v1/payment-account/check"
 MOLLIE_PERMISSIONS = mollie.MollieDouble.token_permissions
 TEST_KEYS = {"stripe": "rk_test_1", "mollie": "test_1"}

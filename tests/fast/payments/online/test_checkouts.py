@@ -15,6 +15,8 @@ from tests.support.payments.shop import fetch_status
 from tests.support.platform import new_idempotency_key, order_body
 from veltrix.domain.limits import NEWEST_RULES
 
+pytestmark = pytest.mark.extended
+
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
 BOTH_RULES_VERSIONS = pytest.mark.parametrize("rules_version", [NEWEST_RULES, 10])
 ONE_SEAT = {"pools": [{"key": "main", "capacity": 1}], "payment": {"online": {"minutes": 5}}}

@@ -35,7 +35,7 @@ from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.ports.errors import Rejected, Unavailable
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 TERMS = {
     "payment": {"online": {}, "at_door": True},

@@ -39,7 +39,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.notification.mail.ticket_lines import balance_of
 from veltrix.registrations.transfers import follow_transfers
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 TO_OTHER_PAYER = "What someone else paid is refunded to them."
 WITH_DINNER = HALF_REFUND_TERMS | {
     "categories": [

@@ -15,6 +15,8 @@ from veltrix.payments.online.problems import PaymentProblemIndex
 from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.payments.online.unresolved_refunds import UnresolvedRefundIndex
 
+pytestmark = pytest.mark.extended
+
 SLOW_S = 10
 """A delay in which a worker can finish the same payment."""
 

@@ -27,6 +27,8 @@ from veltrix.ops.findings import State
 from veltrix.ops.open_work import examine_documents
 from veltrix.payments.online.unresolved_refunds import unresolved_refunds
 
+pytestmark = pytest.mark.extended
+
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
 FULL_REFUND = {"refund_steps": [{"hours": 24, "percent": 100}]}
 

@@ -18,6 +18,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor
 from veltrix.ports.payment_provider import RefundOrder
 
+pytestmark = pytest.mark.extended
+
 
 async def let_payments_age():
     """Skip a month, after which the next poll of each payment is weeks away."""

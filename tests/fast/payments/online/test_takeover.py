@@ -31,6 +31,8 @@ from veltrix.domain.limits import INVOICE_DEBOUNCE_S, NEWEST_RULES
 from veltrix.payments.online.purchases import Purchases
 from veltrix.payments.online.refunds import OnlineRefundProcessor
 
+pytestmark = pytest.mark.extended
+
 BOTH_RULES_VERSIONS = pytest.mark.parametrize("rules_version", [NEWEST_RULES, 10])
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
 RESTORE_SCOPES = pytest.mark.parametrize("parts", [ALL_STORES, RECORD_STORES], ids=["everything", "records"])

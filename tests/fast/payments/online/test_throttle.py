@@ -23,6 +23,8 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.payments.online.throttle import Endpoint, ProviderThrottle
 from veltrix.ports.payment_provider import RateLimit
 
+pytestmark = pytest.mark.extended
+
 DURATION_S = 120
 
 

@@ -9,10 +9,14 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
+
 from tests.support.platform import fast_settings, order_body, running_platform, until
 from tests.support.registrations.streams import StreamClient
 from veltrix.domain.identifiers import partition_of
 from veltrix.web.event_streams import is_disconnected
+
+pytestmark = pytest.mark.extended
 
 FAST_STREAMS = fast_settings(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
 

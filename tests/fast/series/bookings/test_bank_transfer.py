@@ -27,7 +27,7 @@ from tests.support.site.order_page import amounts_by_kind
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import instant_ms
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 async def test_page_mail_and_invoice_ask_for_the_same_transfer():

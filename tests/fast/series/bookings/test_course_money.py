@@ -25,7 +25,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.members import Role
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 HALF_REFUND_TERMS = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
 """Buyers may cancel by themselves (`returning`), and get 50% back until the start."""

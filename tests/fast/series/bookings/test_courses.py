@@ -28,7 +28,7 @@ from veltrix.ports.errors import OutcomeUnknown
 from veltrix.ports.payment_provider import ProviderRefund, RefundState
 from veltrix.series.records import SeriesStore
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 async def set_price(platform, event, price_minor):

@@ -24,6 +24,8 @@ from veltrix.jobs.runner import JobRunner
 from veltrix.ports.access import Scope
 from veltrix.web.authentication import new_api_key
 
+pytestmark = pytest.mark.extended
+
 CORRECT_EMAIL = "ada@example.com"
 
 

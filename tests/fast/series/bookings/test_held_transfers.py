@@ -21,7 +21,7 @@ from tests.support.series.processes import simulate
 from tests.support.series.subscriptions import details_page, last_orders, submit, three_dates
 from tests.support.site.order_page import main_text
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 DEADLINE_HOURS = 24 * ACCOUNT["days"]
 # Mail subjects, up to the colon.
 REQUEST, RECEIPT, CONFIRMATION = "Please pay", "Payment received", "You are registered for 3 dates"

@@ -24,6 +24,8 @@ from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.statement import statement_of
 from veltrix.ports.errors import Unavailable
 
+pytestmark = pytest.mark.extended
+
 with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 with_and_without_sold_out_date = pytest.mark.parametrize("sold_out_index", [None, 0, 2])
 

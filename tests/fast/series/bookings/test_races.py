@@ -16,6 +16,8 @@ from tests.support.series.courses import ADA, create_course_series
 from tests.support.series.processes import simulate
 from veltrix.domain.identifiers import partition_of
 
+pytestmark = pytest.mark.extended
+
 
 async def book_with_retries(process, body, key):
     """Retry the booking until it is decided, and return the final response."""

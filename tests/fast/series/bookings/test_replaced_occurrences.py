@@ -17,7 +17,7 @@ from tests.support.series.date_changes import fetch_registration, notice_kinds, 
 from tests.support.series.series import advance_clock_to, wait_for_series
 from tests.support.series.series import fetch_dates as dates_of
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 REFUNDABLE_BY_TRANSFER = {
     "payment": {"transfer": ACCOUNT},

@@ -20,7 +20,7 @@ from tests.support.series.priced_series import accepted, as_staff, change_event,
 from tests.support.site.order_page import main_text
 from veltrix.domain.limits import DAY_MS
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 REQUEST = re.compile(r"transfer (€\d+) by \D*(\d+ \w+)")
 
 

@@ -24,7 +24,7 @@ from tests.support.series.priced_dates import balances
 from tests.support.site.order_page import amounts_by_kind
 from veltrix.domain.identifiers import received_id
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 async def transfer(platform, ids, index, *, whole):

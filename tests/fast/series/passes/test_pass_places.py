@@ -27,7 +27,7 @@ from tests.support.site.order_page import main_text
 from tests.support.slots import MUSEUM, programme_item
 from veltrix.domain.limits import NEWEST_RULES
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 PASS_TICKET_TYPE = "visits-3"
 TIMED_ENTRY = {
     "categories": [ticket_type("std", 4000), {"key": "tour", "addon_to": []}],

@@ -19,7 +19,7 @@ from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import received_id
 from veltrix.jobs.system_commands import SystemCommands
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 async def buy_pass_and_book_visit(platform):

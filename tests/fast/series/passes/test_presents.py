@@ -14,7 +14,7 @@ from tests.support.series.priced_series import accepted, priced_series, ticket_t
 from tests.support.series.series import create_weekly_series
 from tests.support.site.order_page import main_text
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 async def submit(platform, path, **fields):

@@ -23,6 +23,8 @@ from veltrix.texts import texts
 from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.shared_content import best_coding
 
+pytestmark = pytest.mark.extended
+
 MEETUP = {"categories": [{"key": "free", "title": "Admission"}]}
 
 

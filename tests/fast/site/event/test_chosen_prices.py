@@ -19,6 +19,8 @@ from tests.support.site.ticket_form import (
     submit_order_form,
 )
 
+pytestmark = pytest.mark.extended
+
 PAY_WHAT_YOU_LIKE = {
     "key": "conf",
     "title": "Evening",

@@ -26,6 +26,8 @@ from tests.support.site.ticket_form import (
 )
 from veltrix.domain import limits
 
+pytestmark = pytest.mark.extended
+
 ADA = {"name": "Ada", "email": "ada@example.org"}
 GUS = {"name": "Gus", "email": "gus@example.org"}
 HALF_PRICE_CODE = {"code": "HALF", "uses": 2, "discount": {"percent": 50}}

@@ -15,6 +15,8 @@ from tests.support.platform import EVENT, running_platform
 from tests.support.series.series import create_weekly_series
 from veltrix.domain import limits
 
+pytestmark = pytest.mark.extended
+
 
 def json_ld(page: str) -> dict:
     (script,) = re.findall(r'<script type="application/ld\+json">(.*?)</script>', page)

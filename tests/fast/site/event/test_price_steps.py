@@ -16,7 +16,7 @@ from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import blank_form, fetch_details_step, fetch_html, registrations
 from veltrix.domain.decider import NEWEST_RULES
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 ADA = {"name": "Ada", "email": "ada@example.org"}
 EARLY = {"key": "early", "title": "Early", "pools": ["room", "early"], "price": {"amount_minor": 1500}}

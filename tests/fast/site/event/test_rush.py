@@ -12,10 +12,14 @@ import asyncio
 import gc
 from collections import Counter
 
+import pytest
+
 from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
 from veltrix.commands.intake import Intake, Stage
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.web.problems import Problem
+
+pytestmark = pytest.mark.extended
 
 
 def post_order(platform, event, name):

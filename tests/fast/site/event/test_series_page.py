@@ -17,7 +17,7 @@ from tests.support.platform import order_body, running_platform
 from tests.support.series.priced_dates import TIMES
 from tests.support.series.series import create_weekly_series, fetch_dates
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 async def test_page_lists_available_dates_and_shows_full_ones_only_in_the_calendar():

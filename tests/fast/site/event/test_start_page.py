@@ -4,6 +4,8 @@ import pytest
 
 from tests.support.platform import EVENT, fast_settings, running_platform
 
+pytestmark = pytest.mark.extended
+
 
 async def test_start_page_links_to_the_console_and_organizers_with_public_events():
     async with running_platform() as platform:

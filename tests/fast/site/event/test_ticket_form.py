@@ -28,6 +28,8 @@ from tests.support.site.ticket_form import (
 )
 from veltrix.site.event.recent_registrations import cookie_name
 
+pytestmark = pytest.mark.extended
+
 
 async def test_add_ons_are_chosen_with_their_ticket():
     """Only one add-on per group can be chosen, and a ticket shows only compatible add-ons."""

@@ -10,6 +10,8 @@ import pytest
 
 from tests.support.console.browsing import Browser, running_console
 
+pytestmark = pytest.mark.extended
+
 BORN = {"key": "born", "label": "Born", "kind": "date", "scope": "seat", "required": True, "min_age": 18}
 ADULT = {"s0.q.born": "1990-01-01"}
 TASTING = {

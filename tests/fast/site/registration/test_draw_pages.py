@@ -21,6 +21,8 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.site.common.draw_view import entry_view
 from veltrix.texts import STANDARD_LANGUAGES, texts
 
+pytestmark = pytest.mark.extended
+
 ENTRY_TEXTS = texts("en", "pages")["entry"]
 PAYMENT_METHODS = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}, "at_door": True}
 

@@ -12,7 +12,7 @@ from tests.support.clock import wall_clock
 from tests.support.platform import order_body, running_platform
 from tests.support.site.ticket_form import fetch_html, words
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 COURSE = {
     "days": [
         {"starts_at": f"2031-{month}-01T10:00", "ends_at": f"2031-{month}-01T18:00"} for month in ("05", "06")

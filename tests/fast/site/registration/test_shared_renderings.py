@@ -26,6 +26,8 @@ from veltrix.site.common.shared_renderings import PeriodCache, Placeholders, Sha
 from veltrix.site.registration import order_skeletons
 from veltrix.site.registration.order_skeletons import OrderSkeletons
 
+pytestmark = pytest.mark.extended
+
 NAMES = ("Ada", 'Bob <b> & "Sons" {0} %s', "Zoë O'Neil")
 TICKETS = [{"category": "conf", "addons": ["eat"]}, {"category": "conf"}]
 ONE_SEAT_EVENT = {"pools": [{"key": "main", "capacity": 1}], "waitlist": {"size": 9}}

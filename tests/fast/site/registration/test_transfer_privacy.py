@@ -19,7 +19,7 @@ from tests.support.site.passing_on import ADA, BO, EVENT, TRANSFER_CASES, link_i
 from veltrix.domain import limits
 from veltrix.schemas.personal_data import decrypt_payloads
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 ADAS_ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE89370400440532013000"}
 GUEST = {"name": "Cleo Guest", "email": "cleo@example.org"}
 

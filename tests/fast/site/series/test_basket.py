@@ -29,7 +29,7 @@ from tests.support.site.order_page import main_text
 from tests.support.site.outline import Outline
 from veltrix.series.bookings.operations import BookingOperations
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 def random_sale(random):

@@ -30,7 +30,7 @@ from tests.support.site.order_page import amounts_by_kind
 from veltrix.commands.booked_occurrences import decrypt_contact
 from veltrix.encoding.encryption import DateBefore
 
-pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 
 async def fetch_html(platform, path):

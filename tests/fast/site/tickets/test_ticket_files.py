@@ -9,12 +9,15 @@ from __future__ import annotations
 import asyncio
 
 import icalendar
+import pytest
 import zxingcpp
 
 from tests.support.platform import order_body, running_platform, until
 from tests.support.printing import pages_of, text_of
 from veltrix.domain import limits
 from veltrix.ports.isolation import Limit, TaskFailed
+
+pytestmark = pytest.mark.extended
 
 
 async def test_a_printed_ticket_can_be_scanned_at_the_door():

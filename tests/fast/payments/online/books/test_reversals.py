@@ -15,6 +15,8 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import balance, restorable_shop
 from tests.support.platform import new_idempotency_key
 
+pytestmark = pytest.mark.extended
+
 MARCH, APRIL = "2031-03", "2031-04"
 SELLER = {
     "name": "Acme",

@@ -16,6 +16,8 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import balance, restorable_shop
 from veltrix.journal.closed_months import ClosingStore
 
+pytestmark = pytest.mark.extended
+
 MARCH, APRIL = "2031-03", "2031-04"
 
 
