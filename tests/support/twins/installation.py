@@ -26,6 +26,7 @@ from veltrix.adapters.memory import MemoryBeacon, MemoryMailbox
 from veltrix.adapters.system import SystemClock
 from veltrix.app.embedded import embedded
 from veltrix.ports.access import Scope
+from veltrix.ports.ledger import Changes, Ledger
 from veltrix.ports.notification.channel import Attempt, SendOutcome, WebhookPost
 from veltrix.web.authentication import new_api_key
 
@@ -46,6 +47,17 @@ class _WebhookReceiver(FakeDestinations):
 
     async def close(self) -> None:
         """Do nothing: there are no connections."""
+
+
+def _slow_down_commits(ledger: Ledger) -> None:
+    """Let a commit take time, as on a disk, so that a decision and its consequence have different times."""
+    commit = ledger.commit
+
+    async def slow_commit(changes: Changes):
+        await asyncio.sleep(0.001)
+        return await commit(changes)
+
+    ledger.commit = slow_commit
 
 
 class Installation:
@@ -115,6 +127,7 @@ class Installation:
             self.platform = await self._process.enter_async_context(embedded(self._config, 8080))
         self.platform.background = ()  # these tasks monitor the host
         self.platform.registration._middleware.rates.set_limits(1e9, 1e9)
+        _slow_down_commits(self.platform.ports.queries)
         await self.platform.start()
         self._process.push_async_callback(self.platform.stop)
 
