@@ -300,7 +300,8 @@ class PeopleIndex:
 
 
 def _find(index: _EventIndex, query: PeopleQuery) -> PeopleFound:
-    entries = list(reversed(index.entries.values()))  # newest first
+    # Newest first. An application gets a new arrival number when it joins the waitlist.
+    entries = sorted(index.entries.values(), key=attrgetter("registration.arrival"))[::-1]
     if query.twice:
         entries = _duplicate_entries(entries)
     if query.suspicious:
