@@ -1,6 +1,5 @@
 """The tiers, in a small project with this project's pytest configuration."""
 
-import os
 import shutil
 import subprocess
 import sys
@@ -34,11 +33,12 @@ def test_each_sampled_test_is_in_the_tier_of_its_marker_or_folder(tmp_path):
         file.write_text(f"import pytest\n{source}\n")
     for name in ("pyproject.toml", "tests/conftest.py"):
         shutil.copy(ROOT / name, tmp_path / name)
+    for name in ("tests/support", "tests/payment_doubles"):
+        (tmp_path / name).symlink_to(ROOT / name)
     for tier, expected in TIERS.items():
         output = subprocess.check_output(
             [sys.executable, "-m", "pytest", "--collect-only", "-q", "-s", "--tier", tier],
             cwd=tmp_path,
-            env=os.environ | {"PYTHONPATH": str(ROOT)},
             text=True,
         )
         assert {line.partition("::")[2] for line in output.splitlines() if "::" in line} == expected
