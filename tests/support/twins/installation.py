@@ -21,7 +21,7 @@ from tests.support.money_stories.transport import Response
 from tests.support.platform import FakeDestinations
 from tests.support.released.behaviour.transcript import STEP_S
 from tests.support.twins.environment import TwinLoop
-from tests.support.twins.outputs import MAIL, Outputs
+from tests.support.twins.outputs import MAIL, Outputs, subject_of
 from veltrix.adapters.memory import MemoryBeacon, MemoryMailbox
 from veltrix.adapters.system import SystemClock
 from veltrix.app.embedded import embedded
@@ -189,6 +189,7 @@ class Installation:
     async def new_mails(self) -> list[tuple[str, bytes]]:
         """Record the new mails, and return those to the story's people."""
         mails, self._mailbox.tries = self._mailbox.tries, []
+        mails.sort(key=lambda mail: (mail.recipient, subject_of(mail)))  # they may leave in any order
         for mail in mails:
             self.outputs.add_mail(mail)
         return [(mail.recipient, mail.content) for mail in mails if f"@{self.organizer}." in mail.recipient]

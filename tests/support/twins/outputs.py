@@ -19,6 +19,10 @@ _HTTP_HEADERS = ("location", "content-disposition")
 _MAIL_HEADERS = ("from", "to", "reply-to", "subject")
 
 
+def subject_of(mail: Mail) -> str:
+    return str(BytesHeaderParser(policy=email.policy.default).parsebytes(mail.content)["subject"])
+
+
 class Output(NamedTuple):
     label: str
     head: dict[str, Any]
@@ -41,8 +45,7 @@ class Outputs(list[Output]):
         self.append(Output(label, head, media_type, await response.aread()))
 
     def add_mail(self, mail: Mail) -> None:
-        subject = BytesHeaderParser(policy=email.policy.default).parsebytes(mail.content)["subject"]
-        label = f"{self.stage}: mail to {mail.recipient}: {subject}"
+        label = f"{self.stage}: mail to {mail.recipient}: {subject_of(mail)}"
         self.append(Output(label, {}, MAIL, mail.content))
 
     def add_webhooks(self, posts: list[WebhookPost]) -> None:
