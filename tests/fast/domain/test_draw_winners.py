@@ -55,6 +55,7 @@ ALWAYS_EFFECTIVE = {
     "erase_person",
     "issue_invoice",
     "mark_restored",
+    "restore_vat",
     "record_payment",
     "register",
     "remove_attendee",

@@ -587,7 +587,7 @@ async def test_a_mail_names_the_vat_that_a_sold_ticket_has_kept(mailer):
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     event = await mailer.notifications.view(mailer.event)
     spec = replace(event.spec, categories=tuple(replace(kind, tax_bp=700) for kind in event.spec.categories))
-    event = replace(event, spec=spec, vat=history_after(event, spec, 1, keeps_sold=True))
+    event = replace(event, spec=spec, vat=history_after(event, spec, 1, keeps_sold=True, keeps_splits=True))
     custom = CustomText(Draft("held", "en", "{{ title }}", "{{ seats }}"))
     renderer = Renderer(SENDER, SIGNER, TEXTS, SimpleNamespace(find=lambda *_: custom))
     assert "19% VAT" in render_notice(notice_data(NoticeKind.HELD, about=order, of=event), renderer).text
