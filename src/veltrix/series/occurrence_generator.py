@@ -190,22 +190,27 @@ class OccurrenceGenerator:
             series = await self._warn_of_low_occupancy(organizer, record.id, series, now_ms)
         due_ms = now_ms + limits.SERIES_RECHECK_MS if awaits_events else self._next_due_ms(series, now_ms)
         needs_job = bool(pending) or prune
-        # If a job is needed, first make the series due again soon, in case this process dies before it has
-        # started the job.
+        # If a job may be needed, here or for the passes, first make the series due again soon, in case this
+        # process dies before it has started the job.
+        needs_lease = needs_job or bool(series.card)
         lease_end_ms = now_ms + round(limits.WORK_LEASE_S * 1000)
-        saved = await self._store.records.change(record, series, due_ms=lease_end_ms if needs_job else due_ms)
-        # Another process saved the series first. It does not know that pruning is needed, so try again.
-        if saved is None and prune:
-            await self.reconcile(await self._store.find(organizer, record.id), prune=True)
-        elif saved is not None and needs_job:
+        saved = await self._store.records.change(
+            record, series, due_ms=lease_end_ms if needs_lease else due_ms
+        )
+        if saved is None:
+            # Another process saved the series first. It does not know that pruning is needed, so try again.
+            if prune:
+                await self.reconcile(await self._store.find(organizer, record.id), prune=True)
+            return
+        if needs_job:
             params = GenerationParams(record.id, prune=prune)
             dedup_key = f"{record.id} {saved.document.version}"
             await self._jobs.start(
                 series_api_key(organizer, record.id), self.job_kind, params, dedup_key=dedup_key
             )
-            saved = await self._store.records.change(saved, series, due_ms=due_ms) or saved
-        if saved is not None:
-            await self.sync_passes(saved)
+        await self.sync_passes(saved)
+        if needs_lease:
+            await self._store.records.change(saved, series, due_ms=due_ms)
 
     async def sync_passes(self, record: Record[Series]) -> None:
         """Update the event that sells passes after the occurrences have changed."""
