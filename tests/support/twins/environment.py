@@ -72,6 +72,8 @@ def twin_environment(seed: int) -> Iterator[TwinLoop]:
         # Timestamps would decide which entries these pages cut off.
         patch("veltrix.console.organization.webhooks._DELIVERIES_SHOWN", 500),
         patch("veltrix.console.access.audit_log._PAGE_SIZE", 500),
+        # The secret of a draw follows from a key, and the vaults take their keys from the system.
+        patch("veltrix.encoding.encryption.KeyedHashes.draw_secret", lambda _: f"{seed:064x}"),
         patch("time.monotonic", loop.time),
         patch("veltrix.adapters.system.SystemEntropy.token", entropy.token),
         patch("veltrix.commands.submitter.RandomBytes.token", entropy.token),

@@ -8,6 +8,8 @@ from tests.support.twins.on_postgres import on_postgres
 from tests.support.twins.play import play_twin
 from tests.support.twins.table import TWINS
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("name", "seed"), [(name, seed) for name, twin in TWINS.items() for seed in twin.seeds]
