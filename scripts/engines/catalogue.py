@@ -115,6 +115,7 @@ _TESTS = (
 )
 _SLOW_TESTS = (
     Tool("pebble", debian.fetch_pebble),
+    _from_debian("spin", "spin", "bin/spin", "spin -V", libraries=False),
     _from_conda("kubernetes", "kubernetes", "1.34.3", "kubectl"),
     _from_conda("full-prometheus", "prometheus", "2.34.0"),  # Debian's build cannot discover pods
     _from_conda("helm", "kubernetes-helm", "4.2.0", "helm"),
