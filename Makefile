@@ -204,10 +204,14 @@ MAIN_FAULTS := nothing processing-kill processing-stop registration-kill kafka-l
 	postgres-node-kill etcd-leader-kill everything-kill
 HOST_FAULTS := disk-slow host-cut host-deaf host-mute host-slow
 FAULTS ?= $(if $(ALL),,$(MAIN_FAULTS) $(if $(filter-out 0,$(HOSTS)),$(HOST_FAULTS)))
-rehearse: $(DEV) ## measure a cluster's recovery from faults, in about ten minutes (ALL=1: with soak tests; REPEAT=5; HOSTS=3 as root)
+REHEARSE = PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --rate 16 --fit-rate --events 2 --allow-slow \
+	--repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
+# These are also measured without early failover, which is the default.
+LEASE_FAULTS = $(filter $(or $(FAULTS),%),postgres-node-kill $(if $(filter-out 0,$(HOSTS)),host-cut))
+rehearse: $(DEV) ## measure a cluster's recovery from faults, in about 15 minutes (ALL=1: with soak tests; REPEAT=5; HOSTS=3 as root)
 	@$(INSTALL) --cluster
-	@PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --rate 16 --fit-rate --events 2 --allow-slow \
-		--repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0) $(addprefix --fault ,$(FAULTS))
+	@$(if $(LEASE_FAULTS),$(REHEARSE) --markdown var/cluster/rehearsed-default.md $(addprefix --fault ,$(LEASE_FAULTS)))
+	@$(REHEARSE) --early-failover $(addprefix --fault ,$(FAULTS))
 
 # Speed of a cluster on this machine, and where the time goes (QUICK=1: only checks that it works).
 bench-cluster: engines

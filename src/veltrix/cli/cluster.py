@@ -65,6 +65,9 @@ Names = Annotated[
 HostName = Annotated[
     str, typer.Argument(metavar="HOST", help="A test host, such as host-1.", show_default=False)
 ]
+EarlyFailover = Annotated[
+    bool, typer.Option("--early-failover", help="Replace a silent PostgreSQL primary within seconds.")
+]
 DEFAULT_DIRECTORY = Path("var/cluster")
 
 
@@ -106,6 +109,15 @@ def open_or_create_cluster(
     ), no_hosts_reason
 
 
+def switch_early_failover(local_cluster: LocalCluster, is_on: bool) -> LocalCluster:
+    from veltrix.cli.common.output import warn
+
+    local_cluster = local_cluster.with_early_failover(is_on)
+    if is_on and not local_cluster.plan.has_early_failover:
+        warn("Early failover stays off: only a stopped cluster of the profile ha can turn it on.")
+    return local_cluster
+
+
 @app.command("up")
 def up(
     profile: Annotated[
@@ -131,6 +143,7 @@ def up(
         ),
     ] = 0,
     engines: Annotated[bool, typer.Option("--engines", help="Start only the engines.")] = False,
+    early_failover: EarlyFailover = False,
     watch: Annotated[
         bool,
         typer.Option(
@@ -150,6 +163,7 @@ def up(
         )
         if no_hosts_reason:
             warn(f"No test hosts: {no_hosts_reason}. All processes use loopback addresses.")
+        local_cluster = switch_early_failover(local_cluster, early_failover)
         with _step_reporter() as report_step:
             local_cluster.up(report_step, engines_only=engines)
             warnings = Monitoring(local_cluster).up(report_step) if watch and not engines else []

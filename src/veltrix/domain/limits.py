@@ -1002,6 +1002,23 @@ MESSAGE_BACKDATING_MS: Final = 60_000  # longer than a change of an event takes 
 MESSAGE_AHEAD_H: Final = 90 * 24
 MESSAGE_RECHECK_S: Final = 600.0  # how often a scheduled message checks whether its event has moved
 
+# Early failover
+
+EARLY_FAILOVER_NODES: Final = 3  # with more, one follower would not cut the old primary off
+EARLY_FAILOVER_SILENCE_S: Final = 2.0
+EARLY_FAILOVER_SILENCE_MIN_S: Final = 1.5  # Patroni needs a second to publish a planned restart
+EARLY_FAILOVER_SILENCE_MAX_S: Final = 15.0
+EARLY_FAILOVER_COOLDOWN_S: Final = 600.0
+WATCHER_HEARTBEAT_S: Final = 0.25
+WATCHER_READ_INTERVAL_S: Final = 1.0
+WATCHER_POLL_S: Final = 0.1
+FENCE_POLL_S: Final = 0.1
+FENCE_WAIT_S: Final = 8.0  # a refused candidate can prolong an outage by this time
+FENCE_HOOK_TIMEOUT_S: Final = 15
+FENCE_CHECK_INTERVAL_S: Final = 5.0
+FENCE_CONFIRMED_S: Final = 40  # checks fail for as long as Patroni lists a lost node
+FENCE_REPORT_TTL_S: Final = 300  # long enough for an alert
+
 
 def check_relations() -> None:
     """Assert the relations between limits that the code relies on."""
@@ -1027,6 +1044,10 @@ def check_relations() -> None:
     assert NOTICE_CHUNK <= NOTICE_CLAIM_MAX <= NOTICE_IN_FLIGHT_MAX
     assert KEY_BLOCK <= KEYS_RESERVED_LOW, "a block must not exceed the reserve it refills"
     assert 2 * (66 + 4 * POOLS_MAX) * DRAW_ENTRIES_MAX < DRAW_LIST_MAX_BYTES, "every list can be verified"
+    assert FENCE_WAIT_S < FENCE_HOOK_TIMEOUT_S, "the hook waits for the fence's answer"
+    assert FENCE_CHECK_INTERVAL_S + EARLY_FAILOVER_SILENCE_MAX_S < FENCE_CONFIRMED_S, (
+        "it outlasts the silence"
+    )
     assert WAIT_DEFAULT_S <= WAIT_MAX_S
     assert JOB_RENEW_S + RUSH_YIELD_MAX_S < JOB_LEASE_S, "a job is renewed before its lease ends"
     assert UNDECIDED_SHARE_ONE_EVENT < UNDECIDED_SHARE_REGISTRATIONS < 1.0

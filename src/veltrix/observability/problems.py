@@ -16,6 +16,7 @@ class ProblemKind(StrEnum):
     BACKUP_OLD = "backup_old"
     BACKUP_GAP = "backup_gap"
     REDUNDANCY = "redundancy"
+    FAILOVER = "failover"
     CERTIFICATE = "certificate"
     PUBLIC_ADDRESS = "public_address"
     REPLICA = "replica"

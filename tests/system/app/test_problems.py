@@ -297,8 +297,8 @@ CAUSES = {
 
 
 def test_every_kind_has_a_cause():
-    """A new kind of problem needs a row in `CAUSES`. The tests of a cluster cause two kinds."""
-    elsewhere = {ProblemKind.OTHER, ProblemKind.REDUNDANCY, ProblemKind.BACKUP_GAP}
+    """A new kind of problem needs a row in `CAUSES`. The tests of a cluster cause three kinds."""
+    elsewhere = {ProblemKind.OTHER, ProblemKind.REDUNDANCY, ProblemKind.BACKUP_GAP, ProblemKind.FAILOVER}
     assert {kind for kind, _ in CAUSES.values()} == set(ProblemKind) - elsewhere
 
 

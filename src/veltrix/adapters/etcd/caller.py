@@ -15,6 +15,7 @@ from veltrix.adapters.etcd.transport import (
     AUTHENTICATE,
     RANGE,
     Endpoint,
+    LoginDisabled,
     Metadata,
     Method,
     NoResponse,
@@ -127,7 +128,12 @@ class Caller:
         with self._login_lock:
             if not self._token:
                 request = rpc.AuthenticateRequest(name=settings.username, password=settings.password or "")
-                self._token = self._log_in(request)
+                try:
+                    self._token = self._log_in(request)
+                except LoginDisabled:
+                    if settings.is_login_optional:
+                        return (_HAS_LEADER,)
+                    raise
             return (_HAS_LEADER, ("token", self._token))
 
     def _log_in(self, request: rpc.AuthenticateRequest) -> str:

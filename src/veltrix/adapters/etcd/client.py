@@ -12,6 +12,7 @@ it raises `OutcomeUnknown`, and the caller must read the result back.
 from __future__ import annotations
 
 import asyncio
+import secrets
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -163,6 +164,11 @@ class EtcdClient:
         listing = self._range(rpc.RangeRequest(key=key.encode()))
         return (listing.entries[0] if listing.entries else None), listing.revision
 
+    def value_at(self, key: str, revision: int) -> bytes | None:
+        """Read a key as it was at a revision. Raises `PortError` if that has been compacted."""
+        listing = self._range(rpc.RangeRequest(key=key.encode(), revision=revision))
+        return listing.entries[0].value if listing.entries else None
+
     def list(self, prefix: str) -> Listing:
         """Read all keys that begin with `prefix` linearizably, in sorted order."""
         return self._range(rpc.RangeRequest(key=prefix.encode(), range_end=prefix_end(prefix)))
@@ -187,6 +193,12 @@ class EtcdClient:
             if response.WhichOneof("response") == "response_range"
         ]
         return TxnResult(response.succeeded, response.header.revision, tuple(reads))
+
+    def put_expiring(self, key: str, value: bytes, ttl_s: int) -> None:
+        """Write a key with a new lease of its own."""
+        lease = secrets.randbits(62)
+        self.lease_grant(lease, ttl_s)
+        self.txn([], [put(key, value, lease)])
 
     def lease_grant(self, lease: int, ttl_s: int) -> int:
         """Create a lease with the id `lease`, and return the granted TTL in seconds.

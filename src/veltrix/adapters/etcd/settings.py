@@ -24,6 +24,8 @@ class EtcdSettings:
     key_file: Path | None = None
     lease_ttl_s: float = 2.0
     call_timeout_s: float = 1.0
+    is_login_optional: bool = False
+    """Whether to continue without `username` while etcd has no logins."""
 
     @property
     def tls(self) -> bool:

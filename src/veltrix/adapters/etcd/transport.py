@@ -34,6 +34,10 @@ class NoResponse(Unavailable):
     """This endpoint did not answer and did not execute the call, so it may be sent to the next one."""
 
 
+class LoginDisabled(Mismatch):
+    """etcd has no logins, as before its users are created."""
+
+
 class StaleLogin(PortError):
     """The login is no longer valid; nothing was executed."""
 
@@ -196,7 +200,7 @@ def translate(error: grpc.RpcError, address: str, *, repeatable: bool) -> NoRetu
             f"etcd refuses the login ({message}); check etcd.username and etcd.password"
         ) from error
     if "authentication is not enabled" in details:
-        raise Mismatch(
+        raise LoginDisabled(
             f"etcd.username is set, but etcd does not require a login ({message}); "
             "run etcdctl auth enable, or unset it"
         ) from error

@@ -26,6 +26,7 @@ MANUAL_PAGES: Final = {
     ProblemKind.BACKUP_OLD: "operators/backup.md#back-up-and-restore",
     ProblemKind.BACKUP_GAP: "operators/backup.md#if-the-repository-fails",
     ProblemKind.REDUNDANCY: "operators/cluster.md#stop-a-machine",
+    ProblemKind.FAILOVER: "operators/early-failover.md#if-a-promotion-is-held-back",
     ProblemKind.CERTIFICATE: "runbooks.md#veltrixcertificateexpires",
     ProblemKind.PUBLIC_ADDRESS: "operators/monitoring.md#get-alerts",
     ProblemKind.REPLICA: "operators/backup.md#replicate-continuously",

@@ -5,13 +5,12 @@ A process sees only its own host's disks, so each registration process reports t
 
 from __future__ import annotations
 
-import secrets
 import socket
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Final
 
-from veltrix.adapters.etcd.client import EtcdClient, put
+from veltrix.adapters.etcd.client import EtcdClient
 from veltrix.adapters.etcd.names import KeyNames
 from veltrix.app.disk_check import free_space, low_disk
 from veltrix.domain import limits
@@ -25,10 +24,8 @@ async def check_disks(etcd: EtcdClient) -> AsyncIterator[Diagnosis]:
     """Report this host's fullest disk in etcd, and yield a problem for each host with little space."""
     disks = KeyNames(etcd.prefix).disks
     if free_bytes := free_space(ENGINE_DIRECTORIES):
-        lease = secrets.randbits(62)
-        await etcd.run(etcd.lease_grant, lease, limits.DISK_REPORT_TTL_S)
-        report = put(disks + socket.gethostname(), b"%d" % min(free_bytes.values()), lease)
-        await etcd.run(etcd.txn, [], [report])
+        report = b"%d" % min(free_bytes.values())
+        await etcd.run(etcd.put_expiring, disks + socket.gethostname(), report, limits.DISK_REPORT_TTL_S)
     for entry in (await etcd.run(etcd.list, disks)).entries:
         if int(entry.value) < limits.DISK_FREE_LOW_BYTES:
             yield low_disk(entry.key.removeprefix(disks), int(entry.value))

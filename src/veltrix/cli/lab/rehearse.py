@@ -14,9 +14,11 @@ import typer
 from veltrix.cli.cluster import (
     DEFAULT_DIRECTORY,
     Directory,
+    EarlyFailover,
     ProfileName,
     cluster_errors_as_failures,
     open_or_create_cluster,
+    switch_early_failover,
 )
 from veltrix.cli.cluster import app as cluster_app
 from veltrix.cli.common.exit_codes import ExitCode
@@ -84,6 +86,7 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     allow_slow: AllowSlow = False,
     events: Events = 6,
     processing: Processing = 0,
+    early_failover: EarlyFailover = False,
     directory: Directory = DEFAULT_DIRECTORY,
     keep: Keep = False,
     more: AppendResults = False,
@@ -104,6 +107,7 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     with cluster_errors_as_failures():
         _check_names(fault or [])
         cluster = _open_cluster(directory.resolve(), profile, hosts, processing)
+        cluster = switch_early_failover(cluster, early_failover)
         results_file = cluster.directory / report.RESULTS_FILE
         results = report.read_results(results_file) if more else []
         if not more:
@@ -125,9 +129,15 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
         )
     plan = cluster.plan
     setup_note = remark or f"`{plan.profile}`, {len(plan.hosts) or 'no'} test hosts, {rate:g} people a second"
+    if plan.under_patroni:
+        setup_note += f", {_failover_note(cluster)}"
     markdown_file = markdown or cluster.directory / "rehearsed.md"
     report.write_markdown(markdown_file, report.markdown(results, setup_note))
     _print_and_exit(results, as_json=as_json, allow_slow=allow_slow)
+
+
+def _failover_note(cluster: LocalCluster) -> str:
+    return f"early failover {'on' if cluster.plan.has_early_failover else 'off'}"
 
 
 def _print_and_exit(results: Sequence[Result], *, as_json: bool, allow_slow: bool) -> None:
@@ -162,6 +172,7 @@ async def _run_faults(
     from veltrix.lab.rehearsal.stage import set_up_stage
 
     raise_file_limit()
+    _print_step("start", _failover_note(cluster))
     async with set_up_stage(cluster, partial(_print_step, "start")) as stage:
         if fit_rate:
             rehearsal = await fit_to_machine(stage, rehearsal, partial(_print_step, "load"))

@@ -16,9 +16,11 @@ from pathlib import Path
 from typing import Final
 
 from veltrix.config import Config, load
+from veltrix.domain import limits
 from veltrix.lab.cluster import etcd, kafka, postgres
 from veltrix.lab.cluster.plan import LOOPBACK, Plan
 from veltrix.lab.cluster.tools import Account, Tools, unprivileged_account
+from veltrix.ops.cluster_files import early_failover
 from veltrix.ops.cluster_files.credentials import Credentials, Tls
 from veltrix.ops.cluster_files.generator import Generator
 from veltrix.ops.cluster_files.kafka import cluster_id
@@ -153,11 +155,15 @@ class Launcher:
             {} if self.plan.is_secured else {"postgresql": {"pg_hba": postgres.trust_rules(self._networks())}}
         )
         files = self.generator.patroni_files(node, self.tools.postgres_programs(), trust)
+        command: Sequence[str | Path] = postgres.patroni_command(self.tools, directory / "patroni.yml")
+        if self.plan.has_early_failover:
+            python = self.tools.patroni().resolve().with_name("python3")
+            early_failover.add_files(files, self.generator, node, python, limits.EARLY_FAILOVER_SILENCE_S)
+            command = [python, directory / early_failover.LAUNCHER, directory / early_failover.CONFIGURATION]
         write_private(directory, files)
         for name in files:
             account.chown(directory / name)
-        command = account.wrap_command(postgres.patroni_command(self.tools, directory / "patroni.yml"))
-        return Launch(command, directory, (), self._environment(directory))
+        return Launch(account.wrap_command(command), directory, (), self._environment(directory))
 
     def _service(self, node: Node) -> Launch:
         directory = self.directory / node.name

@@ -9,11 +9,12 @@ import json
 import shutil
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fcntl import LOCK_EX, LOCK_NB, flock
 from functools import partial
 from pathlib import Path
@@ -26,6 +27,7 @@ from veltrix.lab.cluster.plan import Plan, Profile, free_ports, make_plan, with_
 from veltrix.lab.cluster.postgres import forget_postmaster, postmaster_pid
 from veltrix.lab.cluster.processes import Process, Registry, find, process_tree, stop_all
 from veltrix.lab.cluster.tools import Tools
+from veltrix.ops.cluster_files import early_failover
 from veltrix.ops.cluster_files.generator import OPERATOR_SECRETS
 from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind, Node
 
@@ -70,6 +72,11 @@ class Status:
 
 def _relay_name(host: str) -> str:
     return f"delay-{host}"
+
+
+def watcher_name(node: Node) -> str:
+    """Return the name of a PostgreSQL node's process for early failover."""
+    return f"{node.name}-watcher"
 
 
 def _kill_and_wait(processes: Sequence[Process]) -> None:
@@ -136,6 +143,14 @@ class LocalCluster:
         except ValueError as error:
             remedy = "choose that, another --directory, or veltrix cluster down --remove first"
             raise ClusterError(str(error), remedy) from error
+
+    def with_early_failover(self, is_on: bool) -> LocalCluster:
+        """Store the setting and return the changed cluster, if it has Patroni and is stopped."""
+        if self.is_running or not self.plan.under_patroni:
+            return self
+        plan = replace(self.plan, has_early_failover=is_on)
+        plan.write(self.directory / PLAN_FILE)
+        return replace(self, plan=plan)
 
     @property
     def launcher(self) -> Launcher:
@@ -226,9 +241,16 @@ class LocalCluster:
             self.registry.start(
                 node.name, command, launch.directory, launch.environment, niceness=self.plan.niceness(node)
             )
+            if node.kind is Kind.POSTGRES and self.plan.has_early_failover:
+                self._start_watcher(node, launch.directory)
         except (OSError, subprocess.CalledProcessError) as error:
             message = f"{node.name} cannot be started: {error}\n{self.registry.log_tail(node.name)}"
             raise ClusterError(message, f"see {self.registry.log(node.name)}") from error
+
+    def _start_watcher(self, node: Node, directory: Path) -> None:
+        command = [sys.executable, "-m", "veltrix.app.failover", early_failover.CONFIGURATION]
+        self._stop_helper(watcher_name(node))
+        self.registry.start(watcher_name(node), self.network.command_on_host(node.host, command), directory)
 
     def wait_ready(
         self,
@@ -318,11 +340,14 @@ class LocalCluster:
     # Faults
 
     def processes(self, node: Node) -> list[Process]:
-        """Return all processes of a node. For PostgreSQL: the agent, the server and its children."""
+        """Return all processes of a node. For PostgreSQL: agent, server, watcher and their children."""
         process = self.registry.find(node.name)
         processes = [process] if process else []
         if node.kind is Kind.POSTGRES:
-            roots = [*processes, *filter(None, [self.postmaster(node)])]
+            roots = [
+                *processes,
+                *filter(None, [self.postmaster(node), self.registry.find(watcher_name(node))]),
+            ]
             processes = list(dict.fromkeys(member for root in roots for member in process_tree(root)))
         return processes
 

@@ -43,6 +43,7 @@ class Plan(Topology):
     hosts: Sequence[Host]
     is_secured: bool = False
     """Whether the engines require TLS and logins, as in production."""
+    has_early_failover: bool = False
 
     @property
     def under_patroni(self) -> bool:
@@ -103,6 +104,7 @@ class Plan(Topology):
             Profile(document["profile"]),
             [Host(**host) for host in document["hosts"]],
             document.get("is_secured", False),
+            document.get("has_early_failover", False),
         )
 
 

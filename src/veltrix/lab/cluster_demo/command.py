@@ -61,6 +61,7 @@ class ClusterDemo:
     async def _run(self) -> None:
         recording = self._recording
         recording.announce("Starting three nodes each of etcd, Kafka and PostgreSQL, and the services")
+        recording.note("Early failover of PostgreSQL is on; by default it is off")
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(self._view.run())]
             async with set_up_stage(self._cluster, recording.show_progress) as stage:
@@ -151,6 +152,6 @@ def _new_cluster(tools: Tools) -> LocalCluster:
         shutil.rmtree(directory, ignore_errors=True)
     cluster, _ = LocalCluster.create(directory, tools, Profile.HA)
     # On few cores, TLS handshakes keep the brokers from their heartbeats, and prolong the start.
-    plan = replace(cluster.plan, is_secured=False)
+    plan = replace(cluster.plan, is_secured=False, has_early_failover=True)
     plan.write(directory / PLAN_FILE)
     return replace(cluster, plan=plan)

@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from veltrix.lab.browsers.pages import Result as Seen
 from veltrix.lab.browsers.report import BrowserReport
+from veltrix.lab.cluster.failover import arm
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.load.client import ClientError
 from veltrix.lab.load.command import execute
@@ -117,6 +118,8 @@ async def rehearse(
         report_status("setting the scene")
         await asyncio.to_thread(fault.prepare, context)
         await wait_until_ready(cluster)
+    if cluster.plan.has_early_failover:
+        await arm(cluster)
     fault = replace(fault, duration_s=fault.duration_s * rehearsal.fault_duration_factor)
     buyers = None
     try:

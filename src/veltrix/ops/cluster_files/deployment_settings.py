@@ -1,4 +1,4 @@
-"""The settings in a cluster's optional `deployment.toml`: SSH, the firewall and the download sources."""
+"""The settings in a cluster's optional `deployment.toml`: SSH, firewall, failover and download sources."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from ipaddress import ip_network
 from typing import Annotated
 
 from msgspec import Meta, Struct
+
+from veltrix.domain import limits
 
 # No spaces or quotes, because the URLs are written into scripts and apt's sources.
 _HttpsUrl = Annotated[str, Meta(pattern=r"^https://[\w.:/@%+~-]+$")]
@@ -16,6 +18,10 @@ class DeploymentSettings(Struct, frozen=True, forbid_unknown_fields=True):
 
     ssh_user: str = "root"
     trusted_networks: tuple[str, ...] = ()
+    early_failover: bool = False
+    early_failover_silence_s: Annotated[
+        float, Meta(ge=limits.EARLY_FAILOVER_SILENCE_MIN_S, le=limits.EARLY_FAILOVER_SILENCE_MAX_S)
+    ] = limits.EARLY_FAILOVER_SILENCE_S
     acme_url: _HttpsUrl = "https://acme-v02.api.letsencrypt.org/directory"
     python_index_url: _HttpsUrl = ""
     kafka_version: Annotated[str, Meta(pattern=r"^\d+\.\d+\.\d+$")] = "4.3.1"

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from veltrix.adapters.master_key import create_master_key
-from veltrix.ops.cluster_files import monitoring
+from veltrix.ops.cluster_files import early_failover, monitoring
 from veltrix.ops.cluster_files.credentials import IDENTITY_FILE, Credentials, Files
 from veltrix.ops.cluster_files.generator import OWNER, TEMPLATES, Generator, merge_settings
 from veltrix.ops.cluster_files.inputs import HOSTS_FILE, PUBLIC_CERTIFICATE, Inputs
@@ -98,6 +98,9 @@ def _node_folders(generator: Generator, inputs: Inputs, host: str, master_key: b
     yield _Folder(_CONFIG / Kind.KAFKA, generator.kafka_files(nodes[Kind.KAFKA]), "kafka")
     patroni = generator.patroni_files(nodes[Kind.POSTGRES], Path("/opt/postgresql/bin"), _PATRONI)
     patroni["shared.json"] = json.dumps(shared_settings(), indent=2)
+    if inputs.deployment.early_failover:
+        python, silence_s = Path("/opt/patroni/bin/python"), inputs.deployment.early_failover_silence_s
+        early_failover.add_files(patroni, generator, nodes[Kind.POSTGRES], python, silence_s)
     yield _Folder(_CONFIG / Kind.POSTGRES, patroni, "postgres")
     settings = merge_settings(_BEHIND_HAPROXY, inputs.settings)
     for service in SERVICES:
@@ -122,6 +125,7 @@ def _system_folders(
         "public_host": inputs.public_host,
         "acme": acme,
         "acme_url": inputs.deployment.acme_url,
+        "early_failover": inputs.deployment.early_failover,
         "node_ports": PORT_NAMES,
         "ports": monitoring.PORTS,
         "database_roles": DATABASE_ROLES,

@@ -4,6 +4,7 @@ The input is a directory with the operator's settings, and three host names (`NA
 cluster's secrets to that directory, and later runs reuse them.
 """
 
+import json
 import shutil
 import tarfile
 import tomllib
@@ -155,3 +156,32 @@ def test_new_passwords_leave_the_keys_and_kafka_alone(directory):
     assert credentials.password("identity") == old_passwords.by_purpose["identity"]
     for name in ("master.key", "ca.pem", "kafka/server.properties"):
         assert files[f"/etc/veltrix/{name}"] == old_files[f"/etc/veltrix/{name}"]
+
+
+def test_early_failover_is_off_by_default_and_changes_patroni_only_through_its_unit(directory):
+    """`patroni.yml` stays the same, so neither `patronictl` nor a reload sees the setting."""
+    unit, steps = "/etc/systemd/system/veltrix-postgres.service", "/usr/local/lib/veltrix/maintenance.sh"
+    off = generate(directory)
+    (directory / "deployment.toml").write_text("early_failover = true\nearly_failover_silence_s = 3")
+    on = generate(directory)
+
+    assert {path for path in off if off[path] != on[path]} == {unit, steps}
+    assert {path: on[path][0] for path in on.keys() - off.keys()} == {
+        f"/etc/veltrix/postgres/{name}": "postgres"
+        for name in ("early-failover.yml", "pre_promote.py", "run_patroni.py")
+    }
+    assert b"\nExecStart=/opt/patroni/bin/patroni /etc/veltrix/postgres/patroni.yml\n" in off[unit][1]
+    assert b"failover" not in off[unit][1] + off[steps][1]
+    assert b"\nWants=veltrix-failover.service\n" in on[unit][1]
+
+    settings = json.loads(on["/etc/veltrix/postgres/early-failover.yml"][1])
+    assert settings.pop("tags") == {"early_failover_silence_s": 3}
+    assert settings["postgresql"].pop("pre_promote").split()[-1] in on
+    assert settings["etcd3"].pop("use_proxies")
+    assert settings == json.loads(off["/etc/veltrix/postgres/patroni.yml"][1])
+
+
+def test_silence_that_a_planned_restart_would_exceed_is_refused(directory):
+    (directory / "deployment.toml").write_text("early_failover_silence_s = 0.5")
+    with pytest.raises(ConfigError, match="early_failover_silence_s"):
+        generate(directory)

@@ -43,7 +43,16 @@ CASES = [
             (CRITICAL, ("database", "payments", "public_address")),
             (
                 WARNING,
-                ("backup_failed", "backup_old", "backup_gap", "replica", "mail", "redundancy", "certificate"),
+                (
+                    "backup_failed",
+                    "backup_old",
+                    "backup_gap",
+                    "replica",
+                    "mail",
+                    "redundancy",
+                    "failover",
+                    "certificate",
+                ),
             ),
         )
         for kind in kinds

@@ -1,0 +1,95 @@
+"""When the leader key may be released early, and which promotions the fence binds, as pure functions."""
+
+from __future__ import annotations
+
+from veltrix.app.failover.keys import LEADER, PERMIT, RELEASE, WATCHERS
+from veltrix.app.failover.state import PATRONI_VERSION, ClusterState, Release
+from veltrix.domain import limits
+
+
+def _have_all_a_vote(state: ClusterState) -> bool:
+    """Whether three nodes run, and either standby can acknowledge the leader's commits."""
+    sync = state.sync
+    return (
+        len(state.members) == limits.EARLY_FAILOVER_NODES
+        and all(member.is_running for member in state.members.values())
+        and state.leader in state.members
+        and sync.leader == state.leader
+        and sync.quorum == 1
+        and set((sync.sync_standby or "").split(",")) == state.standbys
+    )
+
+
+def is_steady(state: ClusterState) -> bool:
+    """Whether both standbys are voters, stream on the primary's timeline, and could succeed it."""
+    if not _have_all_a_vote(state) or state.deposed:
+        return False
+    primary = state.members[state.leader]
+    return primary.role == "primary" and all(
+        standby.replication_state == "streaming" and standby.timeline == primary.timeline
+        for standby in (state.members[name] for name in state.standbys)
+    )
+
+
+def is_armed(state: ClusterState) -> bool:
+    """Whether a silent primary would be replaced early."""
+    settings = state.settings
+    return (
+        _have_all_a_vote(state)
+        and settings.synchronous_mode == "quorum"
+        and settings.synchronous_mode_strict is True
+        and not (state.release or settings.pause or state.is_switching_over)
+        and all(
+            member.version == PATRONI_VERSION
+            and member.has_fence
+            and WATCHERS + name in state
+            and not member.scheduled_restart
+            for name, member in state.members.items()
+        )
+    )
+
+
+def may_release(state: ClusterState) -> bool:
+    """Whether both standbys have lost the primary of this term, and nothing forbids an early election."""
+    return is_armed(state) and all(state[WATCHERS + name].value == state.term for name in state.standbys)
+
+
+def may_forget_release(state: ClusterState, age_s: float) -> bool:
+    """Whether the next early election may happen, `age_s` after the last."""
+    return age_s >= limits.EARLY_FAILOVER_COOLDOWN_S and is_steady(state)
+
+
+def may_readmit(state: ClusterState, release: Release) -> bool:
+    """Whether the deposed primary may take the key again.
+
+    It may once it is on a newer timeline, or if its successor vanished before the third node followed it.
+    """
+    timelines = {name: member.timeline for name, member in state.members.items() if name != state.permitted}
+    return timelines.pop(release.primary, 0) > release.timeline or (
+        not (release.is_open or state.leader) and release.timeline in timelines.values()
+    )
+
+
+def is_early_election(state: ClusterState) -> bool:
+    """Whether the leader took the key within the window of a release, and has not passed the fence since.
+
+    Only revisions count, so that neither waiting nor a restart frees a candidate.
+    """
+    elected_at = state[LEADER].create_revision
+    return (
+        state.release is not None
+        and (state.release.is_open or elected_at < state[RELEASE].mod_revision)
+        and state[PERMIT].mod_revision < elected_at
+    )
+
+
+def is_leader_deposed(state: ClusterState, timeline: int) -> bool:
+    """Whether the leader, on `timeline`, is the released primary and may lack the commits of a successor."""
+    release = state.release
+    return (
+        release is not None
+        and state.leader == release.primary
+        and timeline <= release.timeline
+        and state.permitted != release.primary
+        and state[PERMIT].mod_revision > state[RELEASE].create_revision
+    )
