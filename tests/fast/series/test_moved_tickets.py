@@ -271,6 +271,7 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
             link = await paid_order(platform, origin, f"P{order_count}", access_code="HALF")
             process = Process(simulation)
             await process.run(start_counting_writes(process))
+            await asyncio.sleep(5)  # the writes of its start would shift the count, and so skip a step
             process.writes_left = writes
             with patch.dict(platform.service.jobs.kinds, clear=True):  # or the main process may claim the job
                 response = await process.post(f"/v1/registrations/{link}/other-dates", json={"event": target})
