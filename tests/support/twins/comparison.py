@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from difflib import SequenceMatcher
 from itertools import zip_longest
 from typing import Any
@@ -33,24 +33,27 @@ _SORTED_BY_TIME = re.compile(
 class _Masks(Transcript):
     """Also masks the ids and timestamps in pages, mails and calendar files."""
 
-    def __init__(self) -> None:
+    def __init__(self, own_mask: Callable[[str], str]) -> None:
         super().__init__()
+        self._own_mask = own_mask
         self._texts: dict[str, str] = {}
 
     def masked(self, value: Any) -> Any:
         if not isinstance(value, str):
             return super().masked(value)
         if value not in self._texts:
-            text = super().masked(value)
+            text = super().masked(self._own_mask(value))
             for pattern, mask in _MASKS.items():
                 text = pattern.sub(mask, text)
             self._texts[value] = text
         return self._texts[value]
 
 
-def differences(first: Sequence[Output], second: Sequence[Output]) -> Iterator[Difference]:
+def differences(
+    first: Sequence[Output], second: Sequence[Output], mask: Callable[[str], str] = str
+) -> Iterator[Difference]:
     """Yield what differs, or what only one has. A difference's `before` is the value of the first."""
-    first_masks, second_masks = _Masks(), _Masks()
+    first_masks, second_masks = _Masks(mask), _Masks(mask)
     firsts, seconds = _by_label(first, first_masks), _by_label(second, second_masks)
     for label in firsts | seconds:
         one, other = firsts.get(label), seconds.get(label)

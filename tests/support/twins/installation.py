@@ -88,6 +88,9 @@ class Installation:
     async def after_request(self) -> None:
         """Act after each response."""
 
+    async def before_step(self, player: Player, number: int) -> None:
+        """Act before each attempt at the step with this number."""
+
     async def let_workers_run(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 

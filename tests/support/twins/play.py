@@ -48,7 +48,7 @@ def play_twin(twin: Twin, seed: int, storage: Storage = nullcontext) -> Result:
     story, first = _run(twin.first, seed, None, storage)
     replay, second = _run(twin.second, seed, story.steps, storage)
     story.violations += replay.violations
-    return Result(twin, story, first, list(differences(first, second)))
+    return Result(twin, story, first, list(differences(first, second, twin.mask)))
 
 
 def _run(
@@ -72,6 +72,7 @@ async def _play(installation: Installation, seed: int, steps: Sequence[Step] | N
     await installation.after_set_up(player)
     violations = []
     for action, choose in _random_steps(story) if steps is None else _replayed(steps):
+        await installation.before_step(player, len(story.steps) + 1)
         number, recorded = len(story.steps) + 1, len(installation.outputs)
         installation.outputs.stage = f"step {number}"
         await play_step(player, story, action, choose)

@@ -44,9 +44,10 @@ async def read_everything(installation: Installation, player: Player) -> None:
     remote = installation.remote
     for month in player.months():
         await player.export_accounting(month)
-    await remote.sign_in_new_member(
-        installation.organizer, "owner", name="Otto", email="otto@example.org", role="owner"
-    )
+    if "owner" not in remote.users:
+        await remote.sign_in_new_member(
+            installation.organizer, "owner", name="Otto", email="otto@example.org", role="owner"
+        )
     await player.settle()
     await _call_operations(installation, player)
     remote.read_later("owner", "/console")

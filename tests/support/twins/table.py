@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from tests.support.released.stored import ExpectedChange
@@ -22,6 +23,8 @@ class Twin:
     seeds: tuple[int, ...]
     may_differ: tuple[ExpectedChange, ...] = ()
     first: type[Installation] = Installation
+    mask: Callable[[str], str] = str
+    """Removes from each text the one value in which the installations were set up to differ."""
 
 
 TWINS = {
