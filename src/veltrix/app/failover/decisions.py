@@ -31,22 +31,28 @@ def is_steady(state: ClusterState) -> bool:
     )
 
 
+def find_obstacle(state: ClusterState) -> str:
+    """Return why a silent primary would not be replaced early; empty if it would."""
+    settings, members = state.settings, state.members.values()
+    obstacles = {
+        "the last early failover is too recent": state.release,
+        "a node is down, or a standby is not synchronous": not _have_all_a_vote(state),
+        "Patroni is not in strict quorum mode": (
+            settings.synchronous_mode != "quorum" or settings.synchronous_mode_strict is not True
+        ),
+        "Patroni is paused": settings.pause,
+        "a switchover is in progress or scheduled": state.is_switching_over,
+        "a restart is scheduled": any(member.scheduled_restart for member in members),
+        "a node runs an untested Patroni": any(member.version != PATRONI_VERSION for member in members),
+        "a node runs without the setting": not all(member.has_fence for member in members),
+        "a node has not confirmed its fence": not all(WATCHERS + name in state for name in state.members),
+    }
+    return next((reason for reason, applies in obstacles.items() if applies), "")
+
+
 def is_armed(state: ClusterState) -> bool:
     """Whether a silent primary would be replaced early."""
-    settings = state.settings
-    return (
-        _have_all_a_vote(state)
-        and settings.synchronous_mode == "quorum"
-        and settings.synchronous_mode_strict is True
-        and not (state.release or settings.pause or state.is_switching_over)
-        and all(
-            member.version == PATRONI_VERSION
-            and member.has_fence
-            and WATCHERS + name in state
-            and not member.scheduled_restart
-            for name, member in state.members.items()
-        )
-    )
+    return not find_obstacle(state)
 
 
 def may_release(state: ClusterState) -> bool:

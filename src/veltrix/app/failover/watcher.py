@@ -41,6 +41,7 @@ class Watcher:
         self._key = WATCHERS + node.name
         self._now_s = asyncio.get_running_loop().time
         self._heartbeat: Heartbeat | None = None
+        self._logged_obstacle: str | None = None
         self._revoked_s: dict[int, float] = {}
         """When this process first knew that a release's lease had ended, by the release's revision."""
 
@@ -70,6 +71,7 @@ class Watcher:
             await asyncio.sleep(limits.WATCHER_POLL_S)
 
     async def _act(self, state: ClusterState) -> None:
+        self._log_readiness(state)
         if self._heartbeat and self._heartbeat.term != state.term:
             self._stop_heartbeat()
         if state.release:
@@ -77,6 +79,16 @@ class Watcher:
         elif self._node.name in state.standbys and (primary := state.members.get(state.leader)):
             self._heartbeat = self._heartbeat or Heartbeat(self._node, state.term, primary.conn_url)
             await self._vote(state, self._heartbeat)
+
+    def _log_readiness(self, state: ClusterState) -> None:
+        obstacle = decisions.find_obstacle(state)
+        if obstacle == self._logged_obstacle:
+            return
+        self._logged_obstacle = obstacle
+        if obstacle:
+            _log.info("early_failover_suspended", reason=obstacle)
+        else:
+            _log.info("early_failover_armed")
 
     def _stop_heartbeat(self) -> None:
         if self._heartbeat:
@@ -116,9 +128,8 @@ class Watcher:
     async def _follow_up(self, state: ClusterState, release: Release) -> None:
         released_at = state[RELEASE].create_revision
         if released_at not in self._revoked_s:
-            await self._etcd.run(
-                self._etcd.lease_revoke, release.lease
-            )  # the releasing watcher may have died
+            # The releasing watcher may have died.
+            await self._etcd.run(self._etcd.lease_revoke, release.lease)
             self._revoked_s = {released_at: self._now_s()}
         age_s = self._now_s() - self._revoked_s[released_at]
         if state.deposed and decisions.may_readmit(state, release):
