@@ -137,7 +137,7 @@ test-extended: engines ## run the other tests of continuous integration, in abou
 
 # Each of these needs the whole machine.
 CONTAINER_TESTS := $(patsubst %,tests/system/%.py,cluster/test_three_hosts cluster/test_absent_hosts \
-	cluster/test_deployment deploy/test_containers deploy/test_kubernetes)
+	cluster/test_deployment cluster/test_deployed_failover deploy/test_containers deploy/test_kubernetes)
 test-full: tools ## run all tests, slow ones too, with every planted bug and fault and more examples (several hours)
 	$(PYTEST) tests $(ALONGSIDE) --durations=10 --full $(addprefix --ignore ,$(CONTAINER_TESTS))
 	$(PYTEST) $(CONTAINER_TESTS) --full
@@ -204,14 +204,14 @@ MAIN_FAULTS := nothing processing-kill processing-stop registration-kill kafka-l
 	postgres-node-kill etcd-leader-kill everything-kill
 HOST_FAULTS := disk-slow host-cut host-deaf host-mute host-slow
 FAULTS ?= $(if $(ALL),,$(MAIN_FAULTS) $(if $(filter-out 0,$(HOSTS)),$(HOST_FAULTS)))
-REHEARSE = PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --rate 16 --fit-rate --events 2 --allow-slow \
-	--repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
+REHEARSE = PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --events 2 --allow-slow \
+	--rate $(or $(RATE),16 --fit-rate) --repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
 # These are also measured without early failover, which is the default.
 LEASE_FAULTS = $(filter $(or $(FAULTS),%),postgres-node-kill $(if $(filter-out 0,$(HOSTS)),host-cut))
 rehearse: $(DEV) ## measure a cluster's recovery from faults, in about 15 minutes (ALL=1: with soak tests; REPEAT=5; HOSTS=3 as root)
 	@$(INSTALL) --cluster
-	@$(if $(LEASE_FAULTS),$(REHEARSE) --markdown var/cluster/rehearsed-default.md $(addprefix --fault ,$(LEASE_FAULTS)))
-	@$(REHEARSE) --early-failover $(addprefix --fault ,$(FAULTS))
+	@$(if $(LEASE_FAULTS),$(REHEARSE) $(addprefix --fault ,$(LEASE_FAULTS)))
+	@$(REHEARSE) --early-failover $(if $(LEASE_FAULTS),--more) $(addprefix --fault ,$(FAULTS))
 
 # Speed of a cluster on this machine, and where the time goes (QUICK=1: only checks that it works).
 bench-cluster: engines

@@ -16,11 +16,12 @@ import pytest
 from typer.testing import CliRunner
 
 from veltrix.cli.lab.rehearse import cluster_app
+from veltrix.lab.calibration.machine import read_recovery_times
 from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.processes import Registry
 from veltrix.lab.invariants.history import Answer, Attempt, EventRules, History, Outcome
 from veltrix.lab.invariants.history import Kind as Asked
-from veltrix.lab.rehearsal import report
+from veltrix.lab.rehearsal import cpu_pressure, report
 from veltrix.lab.rehearsal.faults import FAULTS, FAULTS_BY_NAME, FaultContext
 from veltrix.lab.rehearsal.fencing import RehearsalTimeline, fencing_evidence
 from veltrix.lab.rehearsal.journeys import longest_wait_s, wait_after_s
@@ -205,6 +206,27 @@ def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
     assert "former" not in text
     report.write_markdown(tmp_path / "new.md", "alone")
     assert (tmp_path / "new.md").read_text(encoding="utf-8") == "alone\n"
+
+
+def test_each_setting_of_early_failover_has_its_own_row_and_plans_count_on_the_lease(tmp_path):
+    lease = replace(PASSING_RESULT, fault="postgres-node-kill", deciding_s=22.0)
+    early = replace(lease, deciding_s=3.0, has_early_failover=True, cpu_pressure=0.25)
+    rows = report.group_by_fault([lease, early, replace(early, cpu_pressure=0.4)])
+    assert [(row.pause_s, *row.condition_cells()) for row in rows] == [(3, "on", "40%"), (22, "off", "-")]
+    report.append_result(tmp_path / report.RESULTS_FILE, early)
+    assert not read_recovery_times(tmp_path).is_node_rehearsed
+    report.append_result(tmp_path / report.RESULTS_FILE, lease)
+    assert read_recovery_times(tmp_path).node_s == 22
+
+
+def test_cpu_pressure_is_the_stalled_share_of_the_time(tmp_path, monkeypatch):
+    monkeypatch.setattr(cpu_pressure, "_PRESSURE_FILE", file := tmp_path / "cpu")
+    assert cpu_pressure.CpuPressure().share() is None
+    monkeypatch.setattr(cpu_pressure, "time", SimpleNamespace(monotonic=iter([100, 110]).__next__))
+    file.write_text("some avg10=0.00 total=5000000\nfull avg10=0.00 total=0\n")
+    pressure = cpu_pressure.CpuPressure()
+    file.write_text("some avg10=9.00 total=7500000\nfull avg10=0.00 total=0\n")
+    assert pressure.share() == 0.25
 
 
 def test_every_fault_has_a_name_and_a_goal():

@@ -58,11 +58,11 @@ class Mirror:
             grafana_fingerprint = "{fingerprint}"
         """
 
-    def publish_python_packages(self, python_version):
+    def publish_python_packages(self, python_version, checkout=ROOT):
         for lock in ("image", "patroni"):
             _run(
                 *(sys.executable, "-m", "pip", "download", "--no-deps", f"--python-version={python_version}"),
-                *(f"--requirement={ROOT}/requirements-{lock}.lock", f"--dest={self.files}/python"),
+                *(f"--requirement={checkout}/requirements-{lock}.lock", f"--dest={self.files}/python"),
             )
 
     def publish_kafka(self, jars):

@@ -129,15 +129,9 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
         )
     plan = cluster.plan
     setup_note = remark or f"`{plan.profile}`, {len(plan.hosts) or 'no'} test hosts, {rate:g} people a second"
-    if plan.under_patroni:
-        setup_note += f", {_failover_note(cluster)}"
     markdown_file = markdown or cluster.directory / "rehearsed.md"
     report.write_markdown(markdown_file, report.markdown(results, setup_note))
     _print_and_exit(results, as_json=as_json, allow_slow=allow_slow)
-
-
-def _failover_note(cluster: LocalCluster) -> str:
-    return f"early failover {'on' if cluster.plan.has_early_failover else 'off'}"
 
 
 def _print_and_exit(results: Sequence[Result], *, as_json: bool, allow_slow: bool) -> None:
@@ -172,7 +166,7 @@ async def _run_faults(
     from veltrix.lab.rehearsal.stage import set_up_stage
 
     raise_file_limit()
-    _print_step("start", _failover_note(cluster))
+    _print_step("start", f"early failover {'on' if cluster.plan.has_early_failover else 'off'}")
     async with set_up_stage(cluster, partial(_print_step, "start")) as stage:
         if fit_rate:
             rehearsal = await fit_to_machine(stage, rehearsal, partial(_print_step, "load"))
@@ -185,7 +179,7 @@ async def _run_faults(
                 result = await rehearse(stage, fault, replace(rehearsal, seed=repetition), report_step)
             except ClusterError as error:
                 result = failed_rehearsal(fault, error)
-            on_result(result)
+            on_result(replace(result, has_early_failover=cluster.plan.has_early_failover))
     return rehearsal.rate_per_s
 
 

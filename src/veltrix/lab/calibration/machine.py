@@ -80,6 +80,10 @@ def read_recovery_times(directory: Path) -> Recovery:
         results = [result for result in read_results(directory / RESULTS_FILE) if not result.error]
     except (TypeError, KeyError) as error:
         raise ValueError(str(error)) from error
+    # A plan counts on the lease, which also applies whenever early failover is suspended.
+    results = [
+        result for result in results if not (result.has_early_failover and result.fault in _NODE_FAULTS)
+    ]
     process_outages_s, node_outages_s = (
         [max(result.deciding_s, result.intake_s) for result in results if result.fault in faults]
         for faults in (_PROCESS_FAULTS, _NODE_FAULTS)

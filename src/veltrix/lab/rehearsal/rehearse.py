@@ -28,6 +28,7 @@ from veltrix.lab.load.options import LoadOptions, Mix
 from veltrix.lab.load.report import LoadReport
 from veltrix.lab.rehearsal.buyers import Buyers
 from veltrix.lab.rehearsal.commands import audit
+from veltrix.lab.rehearsal.cpu_pressure import CpuPressure
 from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME, Fault, FaultContext, Measure
 from veltrix.lab.rehearsal.fencing import RehearsalTimeline, fencing_evidence
 from veltrix.lab.rehearsal.interruptions import StatusCallback, in_thread
@@ -155,6 +156,7 @@ async def _rehearse_under_load(
         await asyncio.sleep(rehearsal.warm_up_s)
         context.partitions = _busy_partitions(offsets)
         timeline.record_log_sizes(cluster)
+        pressure = CpuPressure()
         timeline.injection_started_s = time.monotonic()
         await asyncio.to_thread(fault.inject, context)
         timeline.injection_ended_s = time.monotonic()
@@ -162,6 +164,7 @@ async def _rehearse_under_load(
             f"struck: {', '.join(node.name for node in context.victims) or context.host or fault.description}"
         )
         await (asyncio.sleep(fault.duration_s) if buyers is None else buyers.run_for(fault.duration_s))
+        cpu_pressure = pressure.share()
         timeline.healing_started_s = time.monotonic()
         await asyncio.to_thread(fault.heal, context)
         timeline.healing_ended_s = time.monotonic()
@@ -182,6 +185,7 @@ async def _rehearse_under_load(
     report_status("auditing")
     audit_report = await asyncio.to_thread(audit, cluster)
     result = _evaluate(fault, context, timeline, reports, browser_reports, audit_report)
+    result = replace(result, cpu_pressure=cpu_pressure)
     return result if buyers is None else _with_payments(result, buyers, timeline, money_violations)
 
 

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import json
 import textwrap
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, field
+from itertools import product
 from pathlib import Path
 from statistics import median
 from typing import Any, Final
@@ -19,7 +21,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from veltrix.lab.rehearsal.faults import FAULTS, FAULTS_BY_NAME, Measure
+from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME, Measure
 
 RESULTS_FILE: Final = "rehearsed.jsonl"
 MONEY_CHECK: Final = "wrong money"
@@ -52,6 +54,9 @@ class Result:
     measure: str
     """The `Measure` that selects which time is compared with `goal_s`."""
     goal_s: float | None
+    has_early_failover: bool = False
+    cpu_pressure: float | None = None
+    """The share of the fault's duration in which a process waited for a core."""
     deciding_s: float = 0.0
     """The longest time in which waiting clients received no decision."""
     intake_s: float = 0.0
@@ -130,9 +135,10 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """All results of one fault."""
+    """All results of one fault, with one setting of early failover."""
 
     fault: str
+    has_early_failover: bool
     results: Sequence[Result]
 
     def format_min_median_max(self, name: str) -> str:
@@ -158,6 +164,11 @@ class Row:
         after_s = max(result.after_recovery_s for result in self.results)
         return [error_pages, lost, f"{longest_s:.1f}", f"{after_s:.1f}"]
 
+    def condition_cells(self) -> list[str]:
+        """Return the setting of early failover, and the highest CPU pressure."""
+        pressures = [result.cpu_pressure for result in self.results if result.cpu_pressure is not None]
+        return ["on" if self.has_early_failover else "off", f"{max(pressures):.0%}" if pressures else "-"]
+
     def count(self, check: str) -> int:
         """Return the number of violations found by a check."""
         return sum(result.checks.get(check, 0) for result in self.results)
@@ -175,10 +186,11 @@ class Row:
 
 
 def group_by_fault(results: Iterable[Result]) -> list[Row]:
-    """Group results by fault, in the order of the faults."""
-    results = list(results)
-    rows = [Row(fault.name, [result for result in results if result.fault == fault.name]) for fault in FAULTS]
-    return [row for row in rows if row.results]
+    """Group results by fault and setting, in the order of the faults."""
+    groups = defaultdict(list)
+    for result in results:
+        groups[result.fault, result.has_early_failover].append(result)
+    return [Row(*key, groups[key]) for key in product(FAULTS_BY_NAME, (True, False)) if key in groups]
 
 
 def print_result(result: Result, console: Console) -> None:
@@ -208,7 +220,8 @@ def print_table(results: Sequence[Result], console: Console) -> None:
     """Print a table with each fault's worst times and its impact on browser users."""
     table = Table(box=SIMPLE_HEAD, padding=0, show_edge=False)
     table.add_column("fault", overflow="fold")
-    for name in ("n", "took", "goal", "error\npages", "lost", "longest\nwait", "after\nrecovery", "verdict"):
+    impact = ("error\npages", "lost", "max\nwait", "after\nrecovery")
+    for name in ("n", "took", "goal", *impact, "early", "CPU", "verdict"):
         table.add_column(name, justify="right", no_wrap=True)
     rows = group_by_fault(results)
     for row in rows:
@@ -219,10 +232,12 @@ def print_table(results: Sequence[Result], console: Console) -> None:
             f"{row.pause_s:.1f}",
             "" if goal_s is None else f"{goal_s:g}",
             *row.user_impact_cells(),
+            *row.condition_cells(),
             Text(row.verdict, style=VERDICT_STYLES[row.verdict]),
         )
     console.print(table)
     console.print("Times are in seconds, and the worst of each fault.")
+    console.print("early: early failover. CPU: the time in which processes waited for a core.")
     for row in rows:
         if row.violations:
             console.print(f"{row.fault}: {row.violations}")
@@ -233,7 +248,7 @@ def markdown(results: Sequence[Result], remark: str) -> str:
     commands = sum(result.commands for result in results)
     columns = (
         "fault", "goal", "n", "deciding again", "the goal's time", "error pages", "lost orders",
-        "longest wait", "after recovery", "verdict",
+        "longest wait", "after recovery", "early failover", "CPU pressure", "verdict",
     )  # fmt: skip
     caption = (
         f"Measured on {remark}. Times are seconds: the worst, or minimum / median / maximum. "
@@ -249,11 +264,10 @@ def markdown(results: Sequence[Result], remark: str) -> str:
     ]
     for row in group_by_fault(results):
         fault = FAULTS_BY_NAME[row.fault]
-        lines.append(
-            f"| {fault.description} | {fault.goal} | {len(row.results)} | "
-            f"{row.format_min_median_max('deciding_s')} "
-            f"| {row.pause_s:.1f} | {' | '.join(row.user_impact_cells())} | {row.violations or row.verdict} |"
-        )
+        times = (row.format_min_median_max("deciding_s"), f"{row.pause_s:.1f}")
+        cells = [fault.description, fault.goal, str(len(row.results)), *times]
+        cells += [*row.user_impact_cells(), *row.condition_cells(), row.violations or row.verdict]
+        lines.append(f"| {' | '.join(cells)} |")
     return "\n".join([*lines, END_MARKER])
 
 
