@@ -6,6 +6,7 @@ A `page` is the double's record of one payment and its hosted checkout page.
 import re
 from datetime import UTC, datetime
 from decimal import Decimal
+from http import HTTPStatus
 from urllib.parse import urlencode, urlsplit
 
 from tests.payment_doubles.double import Double, Payment, Refused
@@ -179,12 +180,12 @@ class MollieDouble(Double):
         """Authorize a request and return its response body, or raise `Refused`."""
         if request.secret == ACCESS_TOKEN and request.path_segments in (["payments"], ["refunds"]):
             if f"{request.path_segments[0]}.read" not in self.token_permissions:
-                raise Refused(403, {"title": "Forbidden"})
+                raise _refusal(403, "The token lacks a permission")
             return self._list_response(request.path_segments[0], [], request, None)
         if request.secret != (
             ACCESS_TOKEN if request.path_segments[0] in ("settlements", "balances") else self.secret
         ):
-            raise Refused(401, {"title": "Unauthorized Request"})
+            raise _refusal(401, "The key is not known")
         if request.path_segments[0] == "balances":
             return self._primary_balance(request)
         if request.path_segments[0] == "settlements":
@@ -193,7 +194,7 @@ class MollieDouble(Double):
                 *(SETTLEMENT_PERMISSIONS[part] for part in request.path_segments[2:]),
             }
             if not required_permissions <= self.token_permissions:
-                raise Refused(403, {"title": "Forbidden"})
+                raise _refusal(403, "The token lacks a permission")
         return self._route(request)
 
     def _route(self, request):
@@ -223,7 +224,7 @@ class MollieDouble(Double):
             case "DELETE", "payments", payment:
                 stored = self._get_payment(payment)
                 if not self._is_cancelable(stored):
-                    raise Refused(422, {"title": "Unprocessable Entity"})
+                    raise _refusal(422, "The payment cannot be cancelled")
                 stored.state = "canceled"
                 return self._payment(stored)
             case "POST", "payments", payment, "refunds":
@@ -241,11 +242,11 @@ class MollieDouble(Double):
             case "GET", "profiles", "me":
                 links = {"dashboard": self._link(f"/dashboard/org_{self.account_id}/settings/profiles/pfl_1")}
                 return _PROFILE | {"id": "pfl_1", "mode": self.mode, "_links": links}
-        raise Refused(404, {"title": "Not Found"})
+        raise _refusal(404, "No such resource")
 
     def _primary_balance(self, request):
         if "balances.read" not in self.token_permissions:
-            raise Refused(403, {"title": "Forbidden"})
+            raise _refusal(403, "The token lacks a permission")
         assert ("testmode" in request.sent) == (self.mode == "test"), (
             "the token reads the other mode's balance"
         )
@@ -286,25 +287,25 @@ class MollieDouble(Double):
     def _cancel_refund(self, page, refund_id):
         (refund,) = [refund for refund in page.refunds if refund.id == refund_id]
         if refund.state not in ("queued", "pending"):
-            raise Refused(422, {"title": "Unprocessable Entity"})
+            raise _refusal(422, "The refund cannot be cancelled")
         refund.state = "canceled"
         return {}
 
     def _create_payment(self, fields):
         amount = fields["amount"]
         if len(amount["value"].partition(".")[2]) != DECIMALS_BY_CURRENCY.get(amount["currency"]):
-            raise Refused(422, {"field": "amount"})
+            raise _refusal(422, "The amount is invalid", field="amount")
         if any(amount["currency"] not in self.activated.get(name, ()) for name in fields.get("method", ())):
-            raise Refused(422, {"title": "Unprocessable Entity", "field": "method"})
+            raise _refusal(422, "The method is not activated", field="method")
         if "webhookUrl" in fields and _PRIVATE_HOST.fullmatch(urlsplit(fields["webhookUrl"]).hostname):
-            raise Refused(422, {"title": "Unprocessable Entity", "field": "webhookUrl"})
+            raise _refusal(422, "The webhook cannot be reached", field="webhookUrl")
         payment = Payment(self.new_id("tr_"), fields)
         self.payments[payment.id], self._created_s[payment.id] = payment, self.now_s()
         return payment
 
     def _get_payment(self, payment_id):
         if payment_id not in self.payments:
-            raise Refused(404, {"title": "Not Found"})
+            raise _refusal(404, "No such payment")
         page = self.payments[payment_id]
         open_s = 60 * max(OPEN_MINUTES.get(method, 15) for method in self.methods(page))
         if page.state == "open" and self._age_s(page) >= open_s:
@@ -327,12 +328,12 @@ class MollieDouble(Double):
             refund.amount == amount and self._age_s(refund) < DUPLICATE_REFUND_S for refund in page.refunds
         ):
             self.duplicate_refunds += 1
-            raise Refused(409, {"title": "Conflict", "detail": "A duplicate refund has been detected"})
+            raise _refusal(409, "A duplicate refund has been detected")
 
     def _refund(self, page, fields):
         amount = Decimal(fields["amount"]["value"])
         if page.state != "paid" or page.refunded + amount > Decimal(page.sent["amount"]["value"]):
-            raise Refused(422, {"field": "amount"})
+            raise _refusal(422, "The amount cannot be refunded", field="amount")
         refund = self.add_refund(page, amount, fields["metadata"])
         self._created_s[refund.id] = self.now_s()
         return refund
@@ -448,3 +449,7 @@ def _cost(amount):
     rate = {"fixed": amount, "percentage": "0"}
     amounts = {"amountNet": amount, "amountVat": None, "amountGross": amount}
     return {"description": "Cards", "method": "creditcard", "count": 1, "rate": rate} | amounts
+
+
+def _refusal(status, detail, **more):
+    return Refused(status, {"status": status, "title": HTTPStatus(status).phrase, "detail": detail, **more})

@@ -62,6 +62,8 @@ class StripeDouble(Double):
     read_only_resources = ()
     """The resources that the API key may not write, named by their first path segment."""
     unreadable_resources = ()
+    managed_payments = "off"
+    """Whether Managed Payments is `off` or `on` by default, or its parameter is `unknown` to the account."""
     secret = KEY
     signing_secret = "whsec_test"
 
@@ -293,6 +295,7 @@ class StripeDouble(Double):
         currency = _currency(sent)
         lifetime_s = int(sent["expires_at"]) - self.now_s()
         methods = [name for field, name in sent.items() if field.startswith("payment_method_types")]
+        self._check_managed_payments(sent)
         invalid_params = {
             "payment_method_types": any(currency not in self.activated.get(name, ()) for name in methods),
             "currency": currency not in DECIMALS_BY_CURRENCY,
@@ -302,10 +305,20 @@ class StripeDouble(Double):
             "customer_email": not re.fullmatch(r"[!-~]+@[!-~]+", sent.get("customer_email", "a@b")),
         }
         if param := next((name for name, is_wrong in invalid_params.items() if is_wrong), None):
-            raise Refused(400, {"error": {"param": param}})
+            raise Refused(400, _error(f"Invalid value: {sent.get(param, param)}", param=param))
         payment = Payment(self.new_id(f"cs_{self.mode}_"), sent)
         self.payments[payment.id] = payment
         return payment
+
+    def _check_managed_payments(self, sent):
+        """As the seller, Stripe chooses the payment methods, and needs the tax code of a digital product."""
+        enabled = sent.get("managed_payments[enabled]")
+        if enabled and self.managed_payments == "unknown":
+            raise Refused(400, _error("Unknown parameter", "parameter_unknown", "managed_payments"))
+        is_managed = enabled == "true" if enabled else self.managed_payments == "on"
+        has_tax_code = "line_items[0][price_data][product_data][tax_code]" in sent
+        if is_managed and ("payment_method_types[0]" in sent or not has_tax_code):
+            raise Refused(400, _error("Managed Payments needs a tax code, and takes no list of methods."))
 
     def _get_session(self, session):
         if session not in self.payments:
@@ -444,9 +457,8 @@ class StripeDouble(Double):
         return f"t={now_s},v1={code}"
 
 
-def _error(message):
-    """Return the body of an authentication or permission error, which has no `code`."""
-    return {"error": {"type": "invalid_request_error", "message": message}}
+def _error(message, code=None, param=None):
+    return {"error": {"type": "invalid_request_error", "message": message, "code": code, "param": param}}
 
 
 def _masked(secret):

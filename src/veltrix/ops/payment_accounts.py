@@ -79,13 +79,13 @@ async def _check_account(
         results.append(
             warning(f"balance of {organizer}", message, f"select Check this account on {_SETTINGS_PAGE}")
         )
-    if account.provider == "stripe":
+    if provider.traits.signs_webhooks:
         path = f"/payment-notices/{account.provider}/{organizer}"
         results += await _check_webhook(
             f"webhook of {organizer}", account, provider, config.http.url() + path
         )
         results.append(_check_signing_secret(f"notices for {organizer}", account))
-    if account.has_payouts_token:
+    if provider.traits.needs_payouts_token and account.books_secret:
         results.append(await _check_payouts_token(f"payouts of {organizer}", account, provider))
     return results
 
@@ -111,28 +111,37 @@ async def _check_webhook(
     name: str, account: StoredProviderAccount, provider: FullPaymentProvider, address: str
 ) -> list[CheckResult]:
     """Check that the provider has an enabled webhook for `address`."""
+    provider_name = account.provider.capitalize()
     try:
         endpoint = await provider.endpoint(account.credentials, address)
     except Rejected:
-        remedy = "let the key read Webhook Endpoints, or look at the webhook at Stripe yourself"
+        remedy = f"let the key read Webhook Endpoints, or look at the webhook at {provider_name} yourself"
         return [skipped(name, "the API key may not read webhooks", remedy)]
     except (Unavailable, OutcomeUnknown) as error:
         return [skipped(name, str(error), "try again")]
     if endpoint is None:
-        message = f"Stripe has none for {address}: payments are noticed a few minutes late"
+        message = f"{provider_name} has none for {address}: payments are noticed a few minutes late"
         return [
-            failed(name, message, "create it at Stripe, for all events of Checkout, refunds and disputes")
+            failed(
+                name,
+                message,
+                f"create it at {provider_name}, for all events of Checkout, refunds and disputes",
+            )
         ]
     if not endpoint.enabled:
         return [
-            failed(name, "it is disabled at Stripe", "enable it there; its page says why it was disabled")
+            failed(
+                name,
+                f"it is disabled at {provider_name}",
+                "enable it there; its page says why it was disabled",
+            )
         ]
-    return [ok(name, f"enabled at Stripe, for {address}")]
+    return [ok(name, f"enabled at {provider_name}, for {address}")]
 
 
 def _check_signing_secret(name: str, account: StoredProviderAccount) -> CheckResult:
     """Check the signing secret for the provider's webhooks, which is stored as `notice_secret`."""
-    remedy = f"copy the webhook's signing secret from Stripe to {_SETTINGS_PAGE}"
+    remedy = f"copy the webhook's signing secret from {account.provider.capitalize()} to {_SETTINGS_PAGE}"
     if not account.notice_secret:
         return failed(name, "there is no signing secret, so all are refused", remedy)
     if account.notice_secret_check is SecretCheck.REFUSED:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, Protocol, Self
 
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import ProviderAccount
 
@@ -38,7 +40,33 @@ class Permission(StrEnum):
     PAYOUTS = "payouts"
 
 
+@dataclass(frozen=True, slots=True)
+class ProviderTraits:
+    """What differs between providers. Other code asks for a trait, and never for a provider's name."""
+
+    methods: tuple[str, ...] = ()
+    """The payment methods that settle at once, by the provider's names. Cards come first."""
+    currencies: frozenset[str] = frozenset(MINOR_DIGITS)
+    minimum_minor: Mapping[str, int] = field(default_factory=dict)
+    """The smallest payment, by currency. The currency of the payouts may impose another minimum."""
+    test_key_prefixes: tuple[str, ...] = ()
+    signs_webhooks: bool = False
+    """Whether the account has one webhook with a signing secret. Otherwise each payment carries a URL."""
+    needs_payouts_token: bool = False
+    """Whether balances and payouts are read with `books_secret` instead of the API key."""
+    permission_names: Mapping[str, str] = field(default_factory=dict)
+    """The permissions that each step of the account check needs, if API keys can be restricted."""
+    test_payment_advice: str = ""
+    """The key of the text that explains test payments, if the number of a test card does not decide them."""
+
+    @property
+    def card_method(self) -> str:
+        return self.methods[0]
+
+
 class PaymentSetup(Protocol):
+    traits: ProviderTraits
+
     async def probe(self, account: ProviderAccount, permission: Permission) -> None:
         """Check a permission without changing anything at the provider.
 
@@ -59,6 +87,8 @@ class PaymentSetup(Protocol):
 
 class WithoutSetup:
     """`PaymentSetup` for a provider that is not reached over HTTP."""
+
+    traits = ProviderTraits()
 
     async def probe(self, account: ProviderAccount, permission: Permission) -> None:
         """Every key has every permission."""

@@ -221,7 +221,7 @@ class OrganizationTaskFinder:
             account := await self.payments.accounts.current_account(organizer)
         ) and not account.reads_disputes:
             yield Task(TaskKind.DISPUTES_UNREADABLE)
-        if account and account.is_balance_refused:
+        if account and account.is_balance_refused(self.payments.accounts.traits(account)):
             yield Task(TaskKind.BALANCE_UNREADABLE)
 
     async def _payment_account_tasks(
@@ -237,7 +237,7 @@ class OrganizationTaskFinder:
         if account.test:
             yield Task(TaskKind.PRACTICE if account.provider == TEST_MODE_PROVIDER else TaskKind.TEST_ACCOUNT)
         for event in online:
-            if refusal := refused_price(account.provider, _payable_prices(event)):
+            if refusal := refused_price(self.payments.accounts.traits(account), _payable_prices(event)):
                 values = account.provider, refusal.why, refusal.currency, str(refusal.limit_minor)
                 yield Task(TaskKind.REFUSED_PRICE, event.id, values=values, amount_minor=refusal.price_minor)
 

@@ -6,13 +6,16 @@ webhooks (`notices`). `checkout_request()` builds a payment request for 30,000 m
 """
 
 from dataclasses import replace
+from unittest.mock import Mock
+from urllib.parse import quote
 
 import pytest
 
 from tests.payment_doubles import mollie, stripe
-from tests.payment_doubles.double import Fault
+from tests.payment_doubles.double import Fault, Refused
 from tests.support.conformance.payment_examples import REFUND_REQUEST, checkout_request, open_and_pay
 from tests.support.conformance.provider_harnesses import DoubleHarness
+from veltrix.adapters.payment_providers.http import opening_key
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import ProviderAccount, ProviderPaymentState
@@ -258,3 +261,61 @@ async def test_the_payment_page_has_the_closest_locale(harness, language, expect
     payment = await open_and_pay(harness, language=language)
     provider = "stripe" if isinstance(harness.double, stripe.StripeDouble) else "mollie"
     assert harness.double.payments[payment.id].sent.get("locale") == expected[provider]
+
+
+@pytest.mark.parametrize(("managed_payments", "requests"), [("off", 1), ("on", 1), ("unknown", 2)])
+async def test_a_checkout_opens_once_whatever_the_account_knows_of_managed_payments(
+    stripe_harness, managed_payments, requests
+):
+    double, order = stripe_harness.double, checkout_request(currency="EUR")
+    double.managed_payments = managed_payments
+    account = replace(stripe_harness.account, methods=("card", "ideal"))
+    opened = await stripe_harness.adapter.open(account, order)
+    assert len(double.received_requests) == requests
+    assert double.methods(double.payments[opened.id]) == ["card", "ideal"]
+    assert (await stripe_harness.adapter.open(account, order)).id == opened.id
+
+
+async def test_a_checkout_opens_after_an_earlier_release_has_used_its_key(stripe_harness):
+    """Release 1.1.0 sent the plain idempotency key without the parameter of Managed Payments."""
+    double, order = stripe_harness.double, checkout_request()
+    await stripe_harness.adapter.open(stripe_harness.account, order)
+    (request,) = double.received_requests
+    double.forget_keys()
+    sent = {name: value for name, value in request.sent.items() if "managed_payments" not in name}
+    assert double.answer(replace(request, idempotency_key=opening_key(order), sent=sent))[0] == 200
+    assert (await stripe_harness.adapter.open(stripe_harness.account, order)).url
+
+
+async def reason_shown(harness, message):
+    """Return the error of a checkout that the provider refuses with this message."""
+    body = {
+        "stripe": {"error": {"message": message, "code": None, "param": None}},
+        "mollie": {"detail": message},
+    }
+    harness.double.do = Mock(side_effect=Refused(400, body[harness.double.name]))
+    with pytest.raises(Rejected) as refusal:
+        await harness.adapter.open(harness.account, checkout_request())
+    return str(refusal.value).partition("refused (400): ")[2]
+
+
+async def test_a_refusal_has_the_providers_reason(harness):
+    message = "The minimum is €0.50. Name your business at https://dashboard.example.org/account."
+    assert await reason_shown(harness, message) == message
+
+
+async def test_a_reason_has_no_secrets_and_no_buyers_data(harness):
+    link = "https://tickets.example.org/r/r1abcdef/paid"
+    for private in (
+        harness.account.secret,
+        "rk_live_****abcd",
+        "acct_1Acme",
+        "o'neil+tickets@example.org",
+        f"{'a' * 5_000}@example.org",
+        quote("buyer@example.org"),
+        link,
+        quote(link, safe=""),
+        "NL91ABNA0417164300",
+    ):
+        assert await reason_shown(harness, f"Invalid: {private}\nTry again.") == "Invalid: … Try again."
+    assert len(await reason_shown(harness, "wordy " * 5_000)) <= 300

@@ -7,7 +7,7 @@ from copy import copy
 from functools import partial
 from http import HTTPStatus
 from typing import Any, Final, Protocol, Self, TypeVar
-from urllib.parse import urlencode
+from urllib.parse import unquote, urlencode
 
 import msgspec
 
@@ -21,8 +21,16 @@ from veltrix.ports.payment_setup import Interceptor
 _CONFLICT_STATUSES: Final = frozenset({409, 425})
 _AUTH_ERRORS: Final = {401: Rejected, 403: NotPermitted}
 _DETAIL_MAX_CHARS: Final = 300
-_CREDENTIAL: Final = re.compile(r"[\w*]*\*[\w*]*|\b(?:acct|[a-z]k_test|[a-z]k_live)_[\w*]+")
-"""Matches credentials in error messages: Stripe quotes the account id and the partly masked key."""
+_PRIVATE_WORD: Final = re.compile(
+    r"""
+    \* | acct_ | [a-z]k_(test|live)_  # a partly masked key, an account's id, or a key
+    | @                               # an email address
+    | /[^/\d]*\d                      # a link with a token, unlike those to the provider's help
+    | \d{9}                           # the number of a card or a bank account
+    """,
+    re.VERBOSE,
+)
+"""Finds what an error message must not quote, because the message is stored, logged and shown."""
 _SAFE_PATH: Final = re.compile(r"(/[\w-][\w.-]{0,254})+", re.ASCII)
 """Matches safe paths. Ids from requests and webhooks must not break the URL, begin a query or be `..`."""
 
@@ -43,13 +51,14 @@ class ProviderMetrics(Protocol):
 
 
 class _ErrorDetails(msgspec.Struct):
-    """The reason for a refusal. `message` is shown only for 401 and 403, since it may quote user input."""
+    """The reason for a refusal: a code or title, the parameter or field, and an explanation."""
 
-    code: str = ""
-    param: str = ""
-    title: str = ""
-    field: str = ""
+    code: str | None = None
+    title: str | None = None
+    param: str | None = None
+    field: str | None = None
     message: str | None = None
+    detail: str | None = None
 
 
 class _ErrorResponse(_ErrorDetails):
@@ -130,7 +139,7 @@ class ProviderHttp:
             raise OutcomeUnknown(f"{self._name} failed ({status})")
         if status >= HTTPStatus.BAD_REQUEST:
             error_type = _AUTH_ERRORS.get(status, InvalidRequest)
-            raise error_type(f"{self._name} refused ({status}): {_reason(status, response_body, secret)}")
+            raise error_type(f"{self._name} refused ({status}): {_reason(response_body, secret)}")
         try:
             return msgspec.json.decode(response_body or b"{}", type=type_)
         except msgspec.DecodeError as error:
@@ -179,13 +188,14 @@ def refund_key(order: RefundOrder) -> str:
     return f"{order.id}-{(order.attempt + 1) // 2}"
 
 
-def _reason(status: int, response_body: bytes, secret: str) -> str:
+def _reason(response_body: bytes, secret: str) -> str:
+    """Return the provider's reason for a refusal, without secrets or buyers' data."""
     try:
         refusal = msgspec.json.decode(response_body, type=_ErrorResponse)
     except msgspec.DecodeError:
         return "without a reason"
     error = refusal.error or refusal
-    parts = [error.code, error.title, error.param, error.field]
-    if error.message and status in _AUTH_ERRORS:
-        parts.append(_CREDENTIAL.sub("…", error.message[: 4 * _DETAIL_MAX_CHARS].replace(secret or "…", "…")))
-    return ", ".join(filter(None, parts))[:_DETAIL_MAX_CHARS] or "without a reason"
+    parts = error.code, error.title, error.param, error.field, error.message, error.detail
+    words = ", ".join(filter(None, parts)).replace(secret or "…", "…").split()[:_DETAIL_MAX_CHARS]
+    reason = " ".join("…" if _PRIVATE_WORD.search(unquote(word)) else word for word in words)
+    return reason[:_DETAIL_MAX_CHARS] or "without a reason"

@@ -51,7 +51,7 @@ from veltrix.ports.payment_provider import (
     RefundState,
     VerifiedAccount,
 )
-from veltrix.ports.payment_setup import Permission
+from veltrix.ports.payment_setup import Permission, ProviderTraits
 
 _URL: Final = "https://api.mollie.com"
 _PAYMENT_STATES: Final = {
@@ -65,6 +65,10 @@ _REFUND_STATES: Final = {
     "failed": RefundState.FAILED,
     "canceled": RefundState.FAILED,
 }
+_CURRENCIES: Final = (
+    "AED AUD BRL CAD CHF CZK DKK EUR GBP HKD HUF ILS ISK JPY MXN MYR NOK NZD PHP PLN RON RUB SEK SGD THB TWD "
+    "USD ZAR"
+)
 _LOCALES: Final = (
     "ca_ES cs_CZ da_DK de_DE de_AT de_CH el_GR en_GB en_US es_ES fi_FI fr_FR fr_BE hu_HU is_IS it_IT lt_LT "
     "lv_LV nb_NO nl_NL nl_BE pl_PL pt_PT sk_SK sl_SI sv_SE tr_TR"
@@ -249,6 +253,14 @@ class _Profile(msgspec.Struct):
 class Mollie(HttpProvider):
     """A client for version 2 of Mollie's API. Tests override `url`."""
 
+    traits = ProviderTraits(
+        methods=("creditcard", "paypal", "ideal", "bancontact", "eps", "twint", "applepay"),
+        currencies=frozenset(_CURRENCIES.split()),
+        test_key_prefixes=("test_",),
+        needs_payouts_token=True,
+        test_payment_advice="pay_at_mollie",
+    )
+
     def __init__(
         self, url: str = _URL, metrics: ProviderMetrics | None = None, route: Route = DIRECT
     ) -> None:
@@ -280,7 +292,9 @@ class Mollie(HttpProvider):
             )
 
         try:
-            return _to_payment(await open_with_methods(create, opening, account.methods, "creditcard"))
+            return _to_payment(
+                await open_with_methods(create, opening, account.methods, self.traits.card_method)
+            )
         except InvalidRequest:
             if opening.only_method:
                 raise
@@ -497,7 +511,7 @@ class Mollie(HttpProvider):
 
 
 def _is_test(account: ProviderAccount) -> bool:
-    return account.secret.startswith("test_")
+    return account.secret.startswith(Mollie.traits.test_key_prefixes)
 
 
 def _test_mode_query(account: ProviderAccount) -> dict[str, str]:

@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import hashlib
 import hmac
+import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -47,7 +49,7 @@ from veltrix.ports.payment_provider import (
     RefundState,
     VerifiedAccount,
 )
-from veltrix.ports.payment_setup import Permission
+from veltrix.ports.payment_setup import Permission, ProviderTraits
 
 VERSION: Final = "2026-08-26.dahlia"
 """The API version that this adapter uses; the tests check requests against Stripe's mock of it. Later
@@ -78,7 +80,34 @@ _DISPUTE_STATUSES: Final = {
     "won": DisputeStatus.WON,
     "lost": DisputeStatus.LOST,
 }
-_TEST_KEY_PREFIXES: Final = ("sk_test_", "rk_test_")
+_UNSUPPORTED_CURRENCIES: Final = (
+    "BOV BTN CHE CHW CLF COU CUP ERN GHS IQD IRR KPW LYD MRU MXV SDG SSP STN SVC SYP TMT USN UYI UYW VED VES "
+    "ZWG"
+)
+_MINIMUM_MINOR: Final = {
+    **dict.fromkeys(("AUD", "BRL", "CAD", "CHF", "EUR", "INR", "JPY", "NZD", "SGD", "USD"), 50),
+    **dict.fromkeys(("AED", "MYR", "PLN", "RON"), 200),
+    **dict.fromkeys(("NOK", "SEK"), 300),
+    **dict.fromkeys(("MXN", "THB"), 1_000),
+    "CZK": 1_500,
+    "DKK": 250,
+    "GBP": 30,
+    "HKD": 400,
+    "HUF": 17_500,
+}
+_PERMISSION_NAMES: Final = {
+    step: permissions
+    for steps, permissions in {
+        "checkouts method test_payment": "Checkout Sessions (Write)",
+        "payments": "Payment Intents (Read), Charges (Read)",
+        "refunds test_refund": "Refunds (Write)",
+        "disputes test_dispute": "Disputes (Read)",
+        "balance test_balance": "Balance (Read), Balance transaction sources (Read)",
+        "payouts": "Payouts (Read), Balance (Read)",
+        "webhook": "Webhook Endpoints (Write)",
+    }.items()
+    for step in steps.split()
+}
 _READ_PROBES: Final = {
     Permission.CHECKOUTS: ("checkout/sessions",),
     Permission.PAYMENTS: ("payment_intents", "charges"),
@@ -295,6 +324,15 @@ class _Event(msgspec.Struct):
 class Stripe(HttpProvider):
     """A client for Stripe's API. Tests override `url`."""
 
+    traits = ProviderTraits(
+        methods=("card", "paypal", "link", "ideal", "bancontact", "eps", "twint", "klarna"),
+        currencies=frozenset(MINOR_DIGITS).difference(_UNSUPPORTED_CURRENCIES.split()),
+        minimum_minor=_MINIMUM_MINOR,
+        test_key_prefixes=("sk_test_", "rk_test_"),
+        signs_webhooks=True,
+        permission_names=_PERMISSION_NAMES,
+    )
+
     def __init__(
         self, url: str = _URL, metrics: ProviderMetrics | None = None, route: Route = DIRECT
     ) -> None:
@@ -324,10 +362,23 @@ class Stripe(HttpProvider):
 
         async def create(methods: Sequence[str], key: str) -> _Session:
             fields = form | {f"payment_method_types[{number}]": name for number, name in enumerate(methods)}
-            path = "/v1/checkout/sessions"
-            return await self._http.request("POST", path, account.secret, _Session, key=key, form=fields)
+            return await self._create_session(account, fields, key)
 
-        return _to_payment(await open_with_methods(create, opening, account.methods, "card"))
+        return _to_payment(await open_with_methods(create, opening, account.methods, self.traits.card_method))
+
+    async def _create_session(self, account: ProviderAccount, form: dict[str, str], key: str) -> _Session:
+        """Create a session in which the organizer is the seller.
+
+        Some accounts default to Managed Payments, with which Stripe itself sells digital products. Others
+        reject the parameter that turns it off. Each set of parameters needs its own idempotency key.
+        """
+        post = partial(self._http.request, "POST", "/v1/checkout/sessions", account.secret, _Session)
+        try:
+            return await post(key=f"{key}-unmanaged", form=form | {"managed_payments[enabled]": "false"})
+        except Rejected as refusal:
+            if not re.search("managed[_ ]payments", str(refusal), re.IGNORECASE):
+                raise
+        return await post(key=key, form=form)
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Fetch the session's current state, including the fee if the API key may read it."""
@@ -384,7 +435,7 @@ class Stripe(HttpProvider):
         secret = account.secret
         name = (owner.business_profile or _Profile()).name or ""
         return VerifiedAccount(
-            name, secret.startswith(_TEST_KEY_PREFIXES), secret.startswith("rk_"), owner.id
+            name, secret.startswith(self.traits.test_key_prefixes), secret.startswith("rk_"), owner.id
         )
 
     async def _fetch_account(self, account: ProviderAccount) -> _Account:

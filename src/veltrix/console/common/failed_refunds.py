@@ -28,8 +28,11 @@ _REASONS: Final = {
 def describe_refund_failure(detail: str, language: str) -> str:
     """Explain a failed refund's `detail` to the organizer; empty if there is no detail.
 
-    If the provider rejected the request, its error code follows a colon.
+    If the provider rejected the request, its reason follows a colon and begins with the error code. A reason
+    that has no translation is shown in the provider's words.
     """
-    code = detail.rpartition(": ")[2].partition(",")[0]
-    words = texts(language, "console")["online_payment"]["reasons"]
-    return str(words[_REASONS.get(code, "other")]) if detail else ""
+    refusal = detail.partition("): ")[2]
+    key = _REASONS.get((refusal or detail).partition(",")[0])
+    if not detail or (refusal and key is None):
+        return detail
+    return str(texts(language, "console")["online_payment"]["reasons"][key or "other"])

@@ -43,6 +43,7 @@ from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member
 from veltrix.ports.notification.accounts import MailState
+from veltrix.ports.payment_setup import ProviderTraits
 from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import RecordStore
@@ -342,6 +343,7 @@ class ConsolePages:
         jobs: JobRunner,
         has_rules: Callable[[str, int], Awaitable[bool]],
         outdated_translations: RecordStore[str],
+        provider_traits: Mapping[str, ProviderTraits],
     ) -> None:
         """Create the renderer.
 
@@ -350,6 +352,7 @@ class ConsolePages:
         """
         self.has_rules = has_rules
         self.outdated_translations = outdated_translations
+        self.provider_traits = provider_traits
         self.settings = settings
         self.clock = ports.clock
         self.random_bytes = random_bytes

@@ -23,7 +23,7 @@ async def refused_price_of(visitor: Visitor, event: EventOut) -> str:
 
 def refused_price_text(visitor: Visitor, event: EventOut, provider: str) -> str:
     """Describe a price of the event that `provider` rejects; empty if it accepts all."""
-    refusal = refused_price(provider, _prices(event))
+    refusal = refused_price(visitor.console.provider_traits[provider], _prices(event))
     return "" if refusal is None else describe_refusal(provider, refusal, visitor.fmt)
 
 

@@ -9,7 +9,6 @@ There are two ways to try payments without real money:
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import Final
 
@@ -26,6 +25,7 @@ from veltrix.kit.parts import Link, Notice
 from veltrix.payments.online.accounts import AccountOut
 from veltrix.payments.online.check.operations import AccountCheckOut
 from veltrix.ports.access import Scope
+from veltrix.ports.payment_setup import ProviderTraits
 from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpResponse
@@ -33,15 +33,6 @@ from veltrix.web.requests import HttpResponse
 _PAGE: Final = "/console/payment-account"
 _ACCOUNT: Final = "/v1/payment-account"
 _CHECK: Final = f"{_ACCOUNT}/check"
-_TEST_KEY: Final = re.compile(r"(?:[sr]k_)?test_")
-"""Matches the start of a test key: `sk_test_` or `rk_test_` at Stripe, and `test_` at Mollie."""
-METHODS: Final = {
-    "stripe": ("card", "paypal", "link", "ideal", "bancontact", "eps", "twint", "klarna"),
-    "mollie": ("creditcard", "paypal", "ideal", "bancontact", "eps", "twint", "applepay"),
-}
-"""The payment methods that settle at once, under the providers' names. The keys are the real providers."""
-_DIALOGS_BY_PROVIDER: Final = {"stripe": ("webhook", "methods"), "mollie": ("payouts", "methods")}
-"""Each provider's settings dialogs, other than the one for the API key."""
 
 
 class PaymentAccountPages:
@@ -54,10 +45,10 @@ class PaymentAccountPages:
         account = await _account(visitor)
         query = visitor.query
         provider = query.get("provider", "")
-        if provider not in METHODS or not visitor.api.may(Scope.ADMIN):
+        traits = _providers(visitor).get(provider)
+        if traits is None or not visitor.api.may(Scope.ADMIN):
             return await _page(visitor, account)
-        # A new account starts with only the first method, which is the credit card.
-        methods = account.methods if account and account.provider == provider else METHODS[provider][:1]
+        methods = account.methods if account and account.provider == provider else [traits.card_method]
         checked_methods = {f"{provider}.{method}": "1" for method in methods}
         return _dialog(
             visitor, account, {"provider": provider, "part": query.get("part", ""), **checked_methods}
@@ -68,6 +59,7 @@ class PaymentAccountPages:
         """Check and store the account, or remove it."""
         account = await _account(visitor)
         provider = fields.get("provider", "")
+        traits = _providers(visitor).get(provider, ProviderTraits())
         try:
             if fields.get("action") == "remove":
                 if account is not None and not has_confirmed(fields):
@@ -77,35 +69,30 @@ class PaymentAccountPages:
                 return visitor.redirect(_PAGE, "practice_ended" if was_test_mode else "deleted")
             # A test key takes no real money. While events are on sale, switching to such a key must be
             # confirmed with the dialog's checkbox "test".
-            is_test_key = _TEST_KEY.match(parse_secret(fields.get("secret", "")))
-            if (
-                is_test_key
-                and provider in METHODS
-                and "test" not in fields
-                and not (account and account.test)
-            ):
+            is_test_key = parse_secret(fields.get("secret", "")).startswith(traits.test_key_prefixes)
+            if is_test_key and "test" not in fields and not (account and account.test):
                 open_event_titles = _titles(visitor, await _events_with_online_payment(visitor, "open"))
                 if open_event_titles:  # ask in the dialog: a confirmation page would embed the secret key
                     return _dialog(visitor, account, fields, invalid_body(), open_event_titles)
             # The API key, the webhook signing secret, and the token for reading payouts.
             secrets = {name: fields.get(name, "") for name in ("secret", "notice_secret", "books_secret")}
-            methods = [method for method in METHODS.get(provider, ()) if fields.get(f"{provider}.{method}")]
+            methods = [method for method in traits.methods if fields.get(f"{provider}.{method}")]
             await visitor.api.put(_ACCOUNT, {"provider": provider, "methods": methods, **secrets})
         except Problem as problem:
-            if provider in METHODS:
+            if provider in _providers(visitor):
                 return _dialog(visitor, account, fields, problem)
             return await _page(visitor, account, problem)
         return_path = origin_of(visitor)  # the event page from which the visitor came, if any
         account = await _account(visitor)
-        # Ask for Stripe's missing webhook secret before the visitor leaves the account's pages.
-        if return_path and account and account.provider == "stripe" and not account.notice_secret_set:
+        # Ask for a missing webhook secret before the visitor leaves the account's pages.
+        if return_path and account and traits.signs_webhooks and not account.notice_secret_set:
             return _dialog(visitor, account, fields | {"part": "webhook"})
         return visitor.redirect(return_path or _PAGE, "saved")
 
     @console_page("GET", "/payment-account/check", "accountCheck", Scope.ADMIN)
     async def show_check(self, visitor: Visitor) -> HttpResponse:
         account = await _account(visitor)
-        if account is None or account.provider not in METHODS:
+        if account is None or account.provider not in _providers(visitor):
             return visitor.redirect(_PAGE)
         return visitor.page("account_check.html", account=account, check=await _last_check(visitor, account))
 
@@ -124,8 +111,13 @@ class PaymentAccountPages:
         )
 
 
+def _providers(visitor: Visitor) -> dict[str, ProviderTraits]:
+    """Return the providers that an organizer can connect, by name."""
+    return {name: traits for name, traits in visitor.console.provider_traits.items() if name != "practice"}
+
+
 async def _last_check(visitor: Visitor, account: AccountOut | None) -> AccountCheckOut | None:
-    if account is None or account.provider not in METHODS or not visitor.api.may(Scope.ADMIN):
+    if account is None or account.provider not in _providers(visitor) or not visitor.api.may(Scope.ADMIN):
         return None
     return await visitor.api.find(AccountCheckOut, _CHECK, "not_found")
 
@@ -144,7 +136,7 @@ async def _page(visitor: Visitor, account: AccountOut | None, problem: Problem |
         origin=origin,
         action=with_origin(_PAGE, origin),
         account=account,
-        providers=list(METHODS),
+        providers=_providers(visitor),
         check=await _last_check(visitor, account),
         refused_prices=await _refused_prices(visitor, account.provider) if account else [],
         may_save=visitor.api.may(Scope.ADMIN),
@@ -163,6 +155,8 @@ def _dialog(
     `open_event_titles` names the events whose tickets a test key would make free.
     """
     provider = fields["provider"]
+    traits = _providers(visitor)[provider]
+    has_part = {"methods": True, "webhook": traits.signs_webhooks, "payouts": traits.needs_payouts_token}
     is_connected = account is not None and account.provider == provider
     return visitor.page(
         "payment_account_part.html",
@@ -172,10 +166,8 @@ def _dialog(
         changed=is_connected and visitor.request.method == "POST",
         account=account,
         provider=provider,
-        part=fields["part"]
-        if is_connected and fields.get("part") in _DIALOGS_BY_PROVIDER[provider]
-        else "key",
-        methods=METHODS[provider],
+        part=fields["part"] if is_connected and has_part.get(fields.get("part", "")) else "key",
+        methods=traits.methods,
         selling=open_event_titles,
         fields=fields,
     )

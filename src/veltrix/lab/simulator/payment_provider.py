@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import count
 
+from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.ports.errors import OutcomeUnknown, Rejected
 from veltrix.ports.payment_books import KnownPayment, Payout, PayoutState, WithoutBalance
 from veltrix.ports.payment_books import Page as Books
@@ -63,6 +64,8 @@ class SimulatedProvider(WithoutBalance):
     `busy` is the number of upcoming requests that are rate-limited, and `lost` the number that take effect
     but lose their response. While `refunds_arrive` is false, refunds stay pending.
     """
+
+    traits = Stripe.traits
 
     def __init__(self) -> None:
         self.pages: dict[str, Page] = {}

@@ -37,7 +37,8 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.journal import Cursor, JournalStore
 from veltrix.ports.members import Members
 from veltrix.ports.order_rows import OrderRowStore
-from veltrix.ports.payment_provider import PaymentProvider, ProviderPaymentState, RefundState
+from veltrix.ports.payment_books import FullPaymentProvider
+from veltrix.ports.payment_provider import ProviderPaymentState, RefundState
 from veltrix.ports.queries import Queries
 from veltrix.records.store import RecordStore
 
@@ -103,8 +104,9 @@ class Shop:
         self.journal = cast(JournalStore, RemoteAdapter(network, servers["documents"], self.stored_journal))
         self.order_rows = cast(OrderRowStore, RemoteAdapter(network, servers["documents"], MemoryOrderRows()))
         self.members = cast(Members, RemoteAdapter(network, servers["documents"], MemoryMembers()))
-        provider = RemoteAdapter(network, servers["provider"], self.provider)
-        self.providers = {"stripe": cast(PaymentProvider, provider)}
+        provider = cast(FullPaymentProvider, RemoteAdapter(network, servers["provider"], self.provider))
+        provider.traits = self.provider.traits
+        self.providers = {"stripe": provider}
 
     async def has_journal_of(self, partition: int, facts: Sequence[NumberedFact]) -> bool:
         """Return whether the journal has caught up with the given facts of a partition."""

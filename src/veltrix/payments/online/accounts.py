@@ -32,7 +32,7 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import ProviderAccount
-from veltrix.ports.payment_setup import Permission, is_permitted
+from veltrix.ports.payment_setup import Permission, ProviderTraits, is_permitted
 from veltrix.ports.system import Clock, Entropy
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import RecordStore
@@ -106,10 +106,8 @@ class StoredProviderAccount(msgspec.Struct):
         return {account.id: account for account in (self, *self.former.values(), *self.replaced)}
 
     def shares_secret(self, other: StoredProviderAccount) -> bool:
-        """Whether both accounts have the same API key, or, for a live account, the same Mollie payouts
-        token.
-        """
-        has_same_token = self.has_payouts_token and self.books_secret == other.books_secret
+        """Whether both accounts have the same API key, or, for a live account, the same payouts token."""
+        has_same_token = self.books_secret == other.books_secret != ""
         return self.secret == other.secret or (has_same_token and not self.test)
 
     def is_same_account(self, other: StoredProviderAccount) -> bool:
@@ -144,14 +142,10 @@ class StoredProviderAccount(msgspec.Struct):
         """The account in the form that provider adapters take."""
         return ProviderAccount(self.secret, self.notice_secret, tuple(self.methods), self.books_secret)
 
-    @property
-    def is_balance_refused(self) -> bool:
+    def is_balance_refused(self, traits: ProviderTraits) -> bool:
         """Whether a live account's balance cannot be read, although a key or token for it was given."""
-        return not (self.reads_balance or self.test) and (self.provider != "mollie" or self.has_payouts_token)
-
-    @property
-    def has_payouts_token(self) -> bool:
-        return self.provider == "mollie" and bool(self.books_secret)
+        lacks_token = traits.needs_payouts_token and not self.books_secret
+        return not (self.reads_balance or self.test or lacks_token)
 
 
 class AccountIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -217,6 +211,9 @@ class AccountStore:
             StoredProviderAccount("", ""),
             on_error=StoredProviderAccount(_PLACEHOLDER_PROVIDER, ""),
         )
+
+    def traits(self, account: StoredProviderAccount) -> ProviderTraits:
+        return self.providers[account.provider].traits
 
     async def current_account(self, organizer: str) -> StoredProviderAccount | None:
         """Return the organizer's account, or None if there is none or its provider is not supported."""
@@ -343,7 +340,7 @@ class ProviderAccounts:
             parse_secret(body.notice_secret),
             body.methods,
             checked_ms=now_ms,
-            books_secret=parse_secret(body.books_secret),
+            books_secret=parse_secret(body.books_secret) if provider.traits.needs_payouts_token else "",
         )
         if body.provider == TEST_MODE_PROVIDER:
             account.secret = organizer  # test-mode payments are looked up by this secret
@@ -358,7 +355,7 @@ class ProviderAccounts:
                 account.number = await self._store.numbers.assign(
                     organizer, account.provider, provider, account.credentials, key_info.id, now_ms
                 )
-        if account.has_payouts_token:
+        if account.books_secret:
             with _report_refusal_as("/books_secret", "payouts_token_refused"):
                 await provider.payouts(ProviderAccount("", books_secret=account.books_secret))
         account.name, account.test, account.id_at_provider = key_info.name, key_info.test, key_info.id

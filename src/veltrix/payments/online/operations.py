@@ -563,9 +563,9 @@ class OnlinePaymentOperations:
         Each account is tried in turn, because a replaced account still sends webhooks about its payments.
         """
         account, *remaining_accounts = accounts
-        if account.provider == "mollie" and (payment_id := await self._payment_in_url(request, body)):
-            return account, payment_id
         provider = self._payments.accounts.providers[account.provider]
+        if not provider.traits.signs_webhooks and (payment_id := await self._payment_in_url(request, body)):
+            return account, payment_id
         try:
             return account, await provider.noticed(
                 account.credentials, request.headers, body, self._clock.now_ms()

@@ -256,4 +256,5 @@ def _console_pages(base: Foundation, sign_ins: SignIns, jobs: JobRunner) -> Cons
         jobs,
         has_rules,
         RecordStore(base.ports.documents, base.signer, base.ports.entropy, "outdated-translation", str),
+        {name: provider.traits for name, provider in base.stores.payment_accounts.providers.items()},
     )

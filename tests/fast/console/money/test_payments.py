@@ -410,6 +410,8 @@ async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
     [
         ("expired_or_canceled_card", "the card has expired or was cancelled"),
         ("Stripe refused (400): charge_disputed", "the payment is disputed"),
+        ("Stripe refused (400): charge_disputed, Disputed: ch_1", "the payment is disputed"),
+        ("Mollie refused (422): The period is over", "Mollie refused (422): The period is over"),
         ("the bank has taken the money back", "the bank has reversed the payment"),
         (
             "the provider had already made another refund of this payment",

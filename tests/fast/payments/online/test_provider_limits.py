@@ -2,7 +2,12 @@
 
 import pytest
 
-from veltrix.payments.online.provider_limits import UnpayablePrice, refused_price
+from veltrix.adapters.payment_providers.mollie import Mollie
+from veltrix.adapters.payment_providers.stripe import Stripe
+from veltrix.payments.online.provider_limits import UnpayablePrice, refused_price, trial_price_minor
+from veltrix.payments.online.test_mode_provider import BuiltInTestProvider
+
+TRAITS = {"stripe": Stripe.traits, "mollie": Mollie.traits, "practice": BuiltInTestProvider.traits}
 
 
 @pytest.mark.parametrize(
@@ -26,6 +31,12 @@ def test_unpayable_price_is_reported_with_its_reason(provider, price, reason):
     The reason "least" means below the minimum amount, and "coin" means finer than the provider's smallest
     unit. The provider "practice" is test mode.
     """
-    refusal = refused_price(provider, [(10_000, "EUR"), price])
+    refusal = refused_price(TRAITS[provider], [(10_000, "EUR"), price])
     assert (refusal and refusal.why) == reason
     assert refusal is None or isinstance(refusal, UnpayablePrice)
+
+
+@pytest.mark.parametrize("provider", TRAITS)
+def test_the_account_check_has_a_payable_price_in_every_currency(provider):
+    prices = [(trial_price_minor(currency), currency) for currency in TRAITS[provider].currencies]
+    assert refused_price(TRAITS[provider], prices) is None

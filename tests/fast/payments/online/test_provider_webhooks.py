@@ -20,6 +20,8 @@ from tests.support.payments.shop import (
     wait_for_status,
 )
 from tests.support.platform import running_platform
+from veltrix.adapters.payment_providers.mollie import Mollie
+from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.payments.online.throttle import ProviderThrottle
 
@@ -95,6 +97,7 @@ async def test_webhook_skips_verification_only_for_the_known_mollie_id(name, suf
     needs its signature check.
     """
     provider = SimulatedProvider()
+    provider.traits = {"mollie": Mollie, "stripe": Stripe}[name].traits
     async with running_platform(payment_providers={name: provider}) as platform:
         secret = {"mollie": "live_1", "stripe": "rk_live_1"}[name]
         await platform.organizer.put("/v1/payment-account", json={"provider": name, "secret": secret})

@@ -20,6 +20,7 @@ from veltrix.payments.online.check.transcript import ProviderExchange
 from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.ports.access import Scope
 from veltrix.ports.event_query import EventOrder, EventQuery
+from veltrix.ports.payment_setup import ProviderTraits
 from veltrix.ports.registration import Ports
 from veltrix.records.store import RecordStore
 from veltrix.schemas.registration_responses import format_timestamp
@@ -30,20 +31,6 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
 _RECORD_ID: Final = "check"
-_STRIPE_PERMISSIONS: Final = {
-    step: permissions
-    for steps, permissions in {
-        "checkouts method test_payment": "Checkout Sessions (Write)",
-        "payments": "Payment Intents (Read), Charges (Read)",
-        "refunds test_refund": "Refunds (Write)",
-        "disputes test_dispute": "Disputes (Read)",
-        "balance test_balance": "Balance (Read), Balance transaction sources (Read)",
-        "payouts": "Payouts (Read), Balance (Read)",
-        "webhook": "Webhook Endpoints (Write)",
-    }.items()
-    for step in steps.split()
-}
-"""The permissions that each step needs, as Stripe names them. The advice for a failed step quotes them."""
 
 
 class CheckStepOut(msgspec.Struct):
@@ -96,6 +83,7 @@ class AccountChecks:
     async def read(self, request: HttpRequest, organizer: str) -> AccountCheckOut:
         account, check = await self._load(organizer)
         steps = check.steps.values()
+        traits = self._accounts.traits(account)
         return AccountCheckOut(
             id=check.id,
             provider=account.provider,
@@ -105,7 +93,7 @@ class AccountChecks:
             started_at=format_timestamp(check.started_ms),
             # `CheckState` lists the worst state first.
             state=min((step.state for step in steps), key=list(CheckState).index),
-            steps=[_step_out(step, account.provider, request.language) for step in steps],
+            steps=[_step_out(step, account.provider, traits, request.language) for step in steps],
             transcript=check.transcript,
         )
 
@@ -206,7 +194,7 @@ class AccountChecks:
         return max(prices)[1] if prices else "EUR"
 
 
-def _step_out(step: Step, provider: str, language: str) -> CheckStepOut:
+def _step_out(step: Step, provider: str, traits: ProviderTraits, language: str) -> CheckStepOut:
     """Translate a step. Its name is either a kind ("balance") or names a payment method ("method/card")."""
     translations, (kind, _, method) = texts(language, "console"), step.name.partition("/")
     title = (
@@ -214,6 +202,6 @@ def _step_out(step: Step, provider: str, language: str) -> CheckStepOut:
         or translations["account_check"]["steps"][kind]
     )
     advice = step.reason and translations["account_check"]["advice"][step.reason].format(
-        provider=provider.capitalize(), permissions=_STRIPE_PERMISSIONS.get(kind)
+        provider=provider.capitalize(), permissions=traits.permission_names.get(kind)
     )
     return CheckStepOut(step.name, title, step.state, step.reason, advice, step.detail, step.url)

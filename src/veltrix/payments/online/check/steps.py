@@ -103,8 +103,7 @@ class CheckRun:
         self._credentials = account.credentials
         self._check = check
         self._now_ms = now_ms
-        self._is_mollie = account.provider == "mollie"
-        self._card_method = "creditcard" if self._is_mollie else "card"
+        self._traits = provider.traits
 
     async def start(self) -> None:
         steps: list[tuple[str, _Action]] = [
@@ -113,7 +112,7 @@ class CheckRun:
         steps += [("webhook", self._check_webhook)]
         steps += [
             (f"method/{name}", partial(self._check_method, name))
-            for name in self._credentials.methods or [self._card_method]
+            for name in self._credentials.methods or [self._traits.card_method]
         ]
         for name, action in steps:
             step = await self._run(name, action)
@@ -156,12 +155,11 @@ class CheckRun:
         """Return the key of the advice for a provider's error in this step."""
         if not isinstance(error, Rejected):
             return "unreachable" if isinstance(error, Unavailable) else "unexpected"
-        # Mollie reads balances and payouts with a separate access token instead of the API key.
-        if self._is_mollie and step in ("balance", "payouts", "test_balance"):
+        if self._traits.needs_payouts_token and step in ("balance", "payouts", "test_balance"):
             return "token"
         if step == "key":
             return "key"
-        if isinstance(error, NotPermitted) and not self._is_mollie:
+        if isinstance(error, NotPermitted) and self._traits.permission_names:
             return "permission"
         return "method" if step.startswith("method/") else "unexpected"
 
@@ -182,7 +180,7 @@ class CheckRun:
 
     async def _check_webhook(self) -> None:
         account = self._account
-        lacks_secret = account.provider == "stripe" and not account.notice_secret
+        lacks_secret = self._traits.signs_webhooks and not account.notice_secret
         if account.notice_secret_check is SecretCheck.REFUSED:
             raise _NotPassed("signing_secret")
         try:
@@ -192,7 +190,7 @@ class CheckRun:
                 raise _NotPassed("no_webhook") from None
             raise _NotPassed("permission", CheckState.UNTESTED) from None
         if endpoint is None:
-            raise _NotPassed("private_url" if self._is_mollie else "no_webhook")
+            raise _NotPassed("no_webhook" if self._traits.signs_webhooks else "private_url")
         if lacks_secret:
             raise _NotPassed("signing_secret")
         if not endpoint.enabled:
@@ -201,13 +199,13 @@ class CheckRun:
             raise _NotPassed("webhook_events", detail=", ".join(endpoint.missing_events))
 
     def _expects_expiry_webhook(self) -> bool:
-        """Whether the check has closed a checkout at Stripe, which reports that with a signed webhook."""
+        """Whether the check has closed a checkout, which the provider reports with a signed webhook."""
         working = {
             step.name.partition("/")[0]
             for step in self._check.steps.values()
             if step.state is not CheckState.FAILED
         }
-        return not self._is_mollie and {"webhook", "method"} <= working
+        return self._traits.signs_webhooks and {"webhook", "method"} <= working
 
     async def _check_signing_secret(self) -> None:
         """Require a webhook about this check. If an earlier one was valid, the result need not wait."""
@@ -248,11 +246,11 @@ class CheckRun:
         checkouts = self._check.checkouts
         payment = await self._provider.look(self._credentials, checkouts[name]) if name in checkouts else None
         if payment is None or payment.state is ProviderPaymentState.CLOSED:
-            payment = await self._open_checkout(name, self._card_method)
+            payment = await self._open_checkout(name, self._traits.card_method)
             checkouts[name] = payment.id
         if payment.state is not ProviderPaymentState.PAID:
             raise _NotPassed(
-                "pay_at_mollie" if self._is_mollie else instruction, CheckState.WAITING, url=payment.url
+                self._traits.test_payment_advice or instruction, CheckState.WAITING, url=payment.url
             )
         return payment
 
