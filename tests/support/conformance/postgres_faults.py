@@ -70,9 +70,11 @@ async def _no_commit_waits(connection: Any) -> bool:
 
 
 async def waiting_commits(connection: Any) -> list[int]:
-    """Return the pids of the processing service's backends whose COMMIT waits for a standby."""
+    """Return the pids of the backends of processing's pools whose COMMIT waits for a standby."""
     rows = await connection.fetch(
-        "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = $1", PROCESSING
+        "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = $1"
+        " AND application_name LIKE '%:%'",
+        PROCESSING,
     )
     return [pid for (pid,) in rows]
 

@@ -110,7 +110,6 @@ class Link:
     generation: int = 0
     server_warning: str = ""
     last_call_s: float = 0
-    running_call: Stopwatch | None = None
     age: Stopwatch = field(default_factory=Stopwatch)
 
     def drop(self) -> None:

@@ -2,14 +2,15 @@
 
 A former primary may go on answering reads, so a pool cannot notice a promotion by itself. The watch keeps a
 connection to each standby, and polls it. An address that leads to the primary may be moved to another server,
-which only a new connection shows. Logins are expensive, so the watch makes few unless a call is stalled.
+which only a new connection shows. Logins are expensive, so the watch makes few while its heartbeat commits.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import aclosing
+from contextlib import aclosing, suppress
+from dataclasses import replace
 from typing import Final, Protocol
 from weakref import WeakValueDictionary
 
@@ -29,20 +30,66 @@ _log = logging.getLogger(__name__)
 
 POLL_INTERVAL_S: Final = 0.5
 LOGIN_INTERVAL_S: Final = 5.0
+_HEARTBEAT_LATE_S: Final = 0.25
+_HEARTBEAT_TIMEOUT_S: Final = 60.0
+"""Long, because a commit that waits for a standby occupies a server process even without its client."""
+_LOGIN_TIMEOUT_SHARE: Final = 0.75
+"""The part of `connect_timeout_s` that the watch waits for a login. The pools need the rest to move."""
 
-_HAS_STANDBY: Final = (
-    "current_setting('synchronous_standby_names') <> '' AND EXISTS (SELECT FROM pg_stat_replication)"
-)
+_SYNCHRONOUS_COMMIT: Final = "SET synchronous_commit = on;"
+_NEEDS_STANDBY: Final = "current_setting('synchronous_standby_names') <> ''"
+_HAS_STANDBY: Final = f"{_NEEDS_STANDBY} AND EXISTS (SELECT FROM pg_stat_replication)"
+_HEARTBEAT: Final = f"{_SYNCHRONOUS_COMMIT} {BARRIER} WHERE {_NEEDS_STANDBY}"
 
 
 class Follower(Protocol):
-    def is_stalled(self) -> bool:
-        """Return whether a call is slow, or waits for a connection."""
-        ...
-
     def leave_primary(self) -> None:
         """Close all connections, because they lead to a former primary."""
         ...
+
+
+class _Heartbeat:
+    """Commits on a connection to the primary. After its standby's promotion, the server cannot commit."""
+
+    def __init__(self) -> None:
+        self._link: Link | None = None
+        self._beat: asyncio.Task[None] | None = None
+
+    async def offer(self, link: Link) -> None:
+        """Take over a connection, or close it if the heartbeat has one to the same primary."""
+        if self._link and self._link.recency == link.recency:
+            link.drop()
+        else:
+            await self._replace_link(link)
+
+    async def is_missed(self) -> bool:
+        """Return whether a commit is late, or the connection has just been lost."""
+        if self._link is None:
+            return False
+        if self._beat is None or self._beat.done():
+            self._beat = asyncio.create_task(self._commit(self._link))
+            await asyncio.wait([self._beat], timeout=_HEARTBEAT_LATE_S)
+        if self._link.connection.is_closed():
+            await self.aclose()
+            return True
+        return not self._beat.done()
+
+    async def aclose(self) -> None:
+        await self._replace_link(None)
+
+    async def _replace_link(self, link: Link | None) -> None:
+        former, self._link = self._link, link
+        if former:
+            former.drop()
+        if self._beat:
+            await self._beat
+
+    @staticmethod
+    async def _commit(link: Link) -> None:
+        timer = asyncio.get_running_loop().call_later(_HEARTBEAT_TIMEOUT_S, link.drop)
+        with suppress(Exception):  # a refusal is an answer, and other errors close the connection
+            await link.connection.execute(_HEARTBEAT)
+        timer.cancel()
 
 
 class PrimaryWatch:
@@ -83,19 +130,24 @@ class PrimaryWatch:
 
     async def _watch(self, address: Address, settings: PostgresSettings) -> None:
         is_only_address = len(self._tasks) == 1
-        checked_recency, since_login = ANY_RECENCY, Stopwatch()
-        async with aclosing(Logins(settings, settings.application)) as logins:
+        checked_recency, since_login, since_poll = ANY_RECENCY, Stopwatch(), Stopwatch()
+        settings = replace(settings, connect_timeout_s=settings.connect_timeout_s * _LOGIN_TIMEOUT_SHARE)
+        logins, heartbeat = Logins(settings, settings.application), _Heartbeat()
+        async with aclosing(logins), aclosing(heartbeat):
             while True:
-                await asyncio.sleep(POLL_INTERVAL_S)
-                is_due = (
-                    checked_recency != self.recency
-                    or since_login.seconds() >= LOGIN_INTERVAL_S
-                    or any(follower.is_stalled() for follower in self._followers)
-                )
+                await asyncio.sleep(POLL_INTERVAL_S - since_poll.seconds())
+                since_poll = Stopwatch()
+                if await heartbeat.is_missed():
+                    checked_recency = ANY_RECENCY
+                is_due = checked_recency != self.recency or since_login.seconds() >= LOGIN_INTERVAL_S
                 if not (self.is_missing or (is_due and (is_only_address or address != self._primary))):
                     continue
                 try:
-                    await self._check(address, logins)
+                    link = await self._check(address, logins)
+                    if is_only_address and link.recency == self.recency:
+                        await heartbeat.offer(link)
+                    else:
+                        link.drop()
                 except TRANSIENT_ERRORS:  # usually a standby, which stays due
                     if is_only_address:
                         await logins.aclose()  # the address may have moved since the login began
@@ -104,8 +156,8 @@ class PrimaryWatch:
                     _log.debug("%s:%d cannot be watched: %s", *address, error)
                 checked_recency, since_login = self.recency, Stopwatch()
 
-    async def _check(self, address: Address, logins: Logins) -> None:
-        """Adopt the server if it is the newest primary. Only a pool's search moves to another system."""
+    async def _check(self, address: Address, logins: Logins) -> Link:
+        """Connect to a primary, and adopt it if it is the newest. Only a pool moves to another system."""
         min_recency = self.recency._replace(timeline=0) if self.is_missing else self.recency
         link = await logins.take_primary(address, min_recency)
         try:
@@ -114,14 +166,15 @@ class PrimaryWatch:
                     link.recency >= self.recency or (await _replicates_commits(link) and self.is_missing)
                 ):
                     self._adopt(link)
-        finally:
+        except BaseException:
             link.drop()
+            raise
+        return link
 
 
 async def _replicates_commits(link: Link) -> bool:
     """Return whether a standby acknowledges a commit, which tells a restored primary from a former one."""
-    setup = "SET synchronous_commit = on;"
-    if not await is_true(link.connection, _HAS_STANDBY, setup):
+    if not await is_true(link.connection, _HAS_STANDBY, _SYNCHRONOUS_COMMIT):
         return False
     await link.connection.execute(BARRIER)
     return not link.server_warning

@@ -181,11 +181,6 @@ class Postgres:
         await self._watch.leave(self)
         await self._logins.aclose()
 
-    def is_stalled(self) -> bool:
-        """Return whether a call is slow, or waits for a connection."""
-        calls = (link.running_call for link in self._links)
-        return bool(self._requests) or any(call and call.seconds() >= SLOW_CALL_S for call in calls)
-
     def leave_primary(self) -> None:
         """Close all connections after a failover, which ends the calls that wait for the former primary."""
         self._failovers += 1
@@ -231,7 +226,7 @@ class Postgres:
         except Unavailable:
             self._meters.call_failed(unknown=False)
             raise
-        link.server_warning, link.running_call, waited_s = "", stopwatch, stopwatch.seconds()
+        link.server_warning, waited_s = "", stopwatch.seconds()
         timer = asyncio.get_running_loop().call_later(self.settings.answer_timeout_s, link.drop)
         try:
             if link.last_call_s >= SLOW_CALL_S:
@@ -244,7 +239,7 @@ class Postgres:
             raise translated from error
         finally:
             timer.cancel()
-            link.running_call, link.last_call_s = None, stopwatch.seconds() - waited_s
+            link.last_call_s = stopwatch.seconds() - waited_s
             self._release(link)
             self._meters.called(writing, waited_s, link.last_call_s)
         if writing and link.server_warning:

@@ -19,6 +19,7 @@ class Server:
     timeline: int
     system: int = 1
     is_silent: bool = False
+    can_commit: bool = True
 
 
 class Connection:
@@ -29,9 +30,11 @@ class Connection:
     def is_in_transaction(self):
         return False
 
-    async def execute(self, _statement=""):
+    async def execute(self, statement=""):
         self._work["statements"] += 1
-        if self._server.is_silent or self.is_closed():
+        awaits_standby = connections.BARRIER in statement and not self._server.can_commit
+        self._work["stuck commits"] += awaits_standby and not self.is_closed()
+        if self._server.is_silent or self.is_closed() or awaits_standby:
             await self._closed.wait()
             raise ConnectionResetError
         return self._server
@@ -79,24 +82,43 @@ async def read_until_at(server, pool):
         await asyncio.sleep(0.01)
 
 
-@pytest.mark.parametrize("election_s", [0, 0.3, 0.6, 1.1, 2.05, 2.4, 7.7])
-@pytest.mark.parametrize(
-    ("hosts", "is_silent", "virtual_s"),
-    [("abc", False, 1), ("abc", True, 1), ("a", True, 2), ("a", False, 6)],
-)
-async def test_all_pools_reach_the_new_primary(network, hosts, is_silent, virtual_s, election_s):
+@pytest.mark.parametrize("election_s", [0, 0.3, 0.6, 1.1, 1.3, 2.05, 2.4, 7.7])
+@pytest.mark.parametrize("is_silent", [False, True])
+@pytest.mark.parametrize("hosts", ["abc", "a"])
+async def test_all_pools_reach_the_new_primary_within_a_second(network, hosts, is_silent, election_s):
     pools, successor = await network.two_pools(hosts), network.hosts["b"]
-    network.hosts["a"].is_silent = is_silent
+    await asyncio.sleep(1)
+    network.hosts["a"].is_silent, network.hosts["a"].can_commit = is_silent, False
     readers = asyncio.gather(*(read_until_at(successor, pool) for pool in pools * 2))
     await asyncio.sleep(election_s)
     successor.timeline = 2
     if hosts == "a":
         network.hosts["a"] = successor
-    await asyncio.wait_for(readers, virtual_s)
+    await asyncio.wait_for(readers, 1)
     assert [pool.figures.failovers for pool in pools] == [1, 1]
 
 
-@pytest.mark.parametrize(("hosts", "logins", "statements"), [("abc", 0, 240), ("a", 12, 12)])
+async def test_pool_follows_a_single_address_although_the_former_primary_still_commits(network):
+    pool, _ = await network.two_pools("a")
+    await asyncio.sleep(1)
+    network.hosts["a"] = Server(2)
+    await asyncio.wait_for(read_until_at(network.hosts["a"], pool), 6)
+
+
+async def test_primary_without_a_standby_gets_one_heartbeat_a_minute(network):
+    """A commit that waits for a standby occupies a server process, even after its client has left."""
+    await network.two_pools("a")
+    network.hosts["a"].can_commit = False
+    await asyncio.sleep(110)
+    assert network.work["stuck commits"] == 2
+    network.hosts["a"].can_commit = True
+    await asyncio.sleep(20)
+    network.work.clear()
+    await asyncio.sleep(60)
+    assert network.work["logins"] <= 12
+
+
+@pytest.mark.parametrize(("hosts", "logins", "statements"), [("abc", 0, 240), ("a", 12, 132)])
 async def test_work_of_an_idle_minute(network, hosts, logins, statements):
     await network.two_pools(hosts)
     await asyncio.sleep(1.25)

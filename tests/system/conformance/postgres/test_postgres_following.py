@@ -3,6 +3,7 @@
 `tests/fast/adapters/postgres/test_primary_watch.py` tests how soon they do, on virtual time.
 """
 
+import math
 from contextlib import AsyncExitStack, suppress
 
 import pytest
@@ -13,7 +14,7 @@ from tests.support.conformance.own_postgres import own_postgres
 from tests.support.conformance.postgres_faults import superuser, until
 from tests.support.conformance.relay import relay
 from tests.support.conformance.replicated_postgres import promote, require_standby, standby_of
-from veltrix.adapters.postgres import Postgres, PostgresSettings, PostgresVault
+from veltrix.adapters.postgres import Postgres, PostgresSettings, PostgresVault, primary_watch
 from veltrix.adapters.postgres.roles import NOTIFICATION, PROCESSING, REGISTRATION
 from veltrix.ports.errors import Unavailable
 
@@ -83,9 +84,12 @@ async def test_separate_vault_follows_its_own_primary(postgres_server, old, new,
     assert (await server_of(ledger), ledger.figures.failovers) == (postgres_server.port, 0)
 
 
-async def test_pools_follow_a_managed_address_and_never_go_back(old, new, open_pool):
-    async with relay(address(old)) as managed:
+async def test_pools_follow_a_managed_address_and_never_go_back(old, new, open_pool, monkeypatch):
+    """Without regular logins, only the heartbeat can show the promotion."""
+    monkeypatch.setattr(primary_watch, "LOGIN_INTERVAL_S", math.inf)
+    async with relay(address(old)) as managed, superuser(old) as admin:
         ledger, vault = await open_pool(managed.address), await open_pool(managed.address, database=VAULT)
+        await until(lambda: admin.fetch("SELECT FROM pg_stat_activity WHERE query ~ $1", "veltrix barrier"))
         await promote(new)
         managed.redirect(address(new))
         await until_reading_from(new, ledger)
