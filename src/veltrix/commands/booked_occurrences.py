@@ -210,7 +210,7 @@ class BookingLookup:
             occurrence
             for occurrence in others
             if order_of(occurrence.registration) != order
-            and occurrence.registration.seats[0].currency == registration.seats[0].currency
+            and occurrence.registration.currency == registration.currency
             and any(
                 charge.order == order
                 for charge in account_of(occurrence.event.spec, occurrence.registration).charges
@@ -263,7 +263,7 @@ class BookingLookup:
             occurrence
             for occurrence in occurrences
             if occurrence.registration.status is RegistrationStatus.CANCELLED
-            and occurrence.registration.seats[0].currency == registration.seats[0].currency
+            and occurrence.registration.currency == registration.currency
         ]
         paid = [occurrence for occurrence in cancelled if occurrence.was_paid]
         # A series that is sold only as a whole has one refund once nothing of it is left, whichever of its

@@ -153,7 +153,7 @@ class DecisionResponses:
         if api_key:
             registration_body.order = order_of(registration)
             await self._add_organizer_fields(registration_body, registration, api_key)
-        if len(registration.seats) > 1:  # `seats` lists tickets and add-ons; a single item is a ticket
+        if registration.addons():
             add_addon_positions(
                 registration_body, await self._waitlists.addons_ahead(registration, result_fact.partition)
             )
@@ -238,11 +238,7 @@ class DecisionResponses:
             "an accepted check-in produces a fact with the registration"
         )
         registration, ticket_number = result_fact.fact.registration, result_fact.fact.seat
-        index, ticket = next(
-            (index, ticket)
-            for index, ticket in enumerate(registration.seats)
-            if ticket.number == ticket_number
-        )
+        ((index, ticket),) = registration.indexed([registration.item(ticket_number)])
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         checked_in_at = None if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
         event = (await self._event_cache.find(registration.event)).event

@@ -3,7 +3,7 @@
 A holder version (`holder`) is a counter that rises with each ticket transfer, which invalidates older links
 and ticket codes. A restore can lose transfers, so later transfers jump to a higher minimum version instead of
 reusing a number. An event stores these minimums as `holder_floors`, and a registration or ticket stores its
-jumps as `holder_skips`. `registration.seats` holds the tickets.
+jumps as `holder_skips`.
 """
 
 from __future__ import annotations
@@ -30,9 +30,7 @@ async def following_holder(
     """
     registration = await queries.registration(registration_id)
     if registration is not None:
-        current = next(
-            (ticket for ticket in registration.seats if ticket.number == ticket_number), registration
-        )
+        current = registration.find_item(ticket_number) or registration
         if current.holder > holder:
             return version_after(holder, current.holder_skips)
     return max([holder + 1, *await _holder_floors(queries, event)])

@@ -176,7 +176,7 @@ class MailLimit:
                 self._ports.clock.now_ms(),
                 target_event,
             )
-            payloads = [registration.box, *(ticket.box for ticket in registration.active_tickets())]
+            payloads = [registration.box, *(ticket.box for ticket in registration.guests())]
             emails = await self._emails(registration.event, payloads)
             if mailboxes := await self._mailboxes_over_limit(organizer, emails, request):
                 await self._withheld.add(organizer, request.id, mailboxes, request.at_ms)
@@ -383,7 +383,10 @@ def _names_new_holder(envelope: Envelope, registration: Registration) -> bool:
 
     It does so by a transfer, or when a guest fills in a ticket that has no personal data yet.
     """
-    is_unclaimed = any(ticket.number == envelope.seat and ticket.box is None for ticket in registration.seats)
+    is_unclaimed = any(
+        ticket.number == envelope.seat and ticket.box is None
+        for ticket in registration.tickets_and_donations(with_ended=True)
+    )
     return isinstance(envelope.body, Transfer) or (isinstance(envelope.body, ChangeAnswers) and is_unclaimed)
 
 
@@ -398,12 +401,12 @@ def _receipt_recipients(envelope: Envelope, registration: Registration) -> dict[
     # A change to an add-on also concerns the guest of the ticket that it belongs to.
     ticket_numbers = {changed_number} | {
         ticket.addon.ticket
-        for ticket in registration.seats
+        for ticket in registration.addons(with_ended=True)
         if ticket.number == changed_number and ticket.addon
     }
     recipients = {
         ticket.person: ticket.box
-        for ticket in registration.seats
+        for ticket in registration.guests(with_ended=True)
         if ticket.number in ticket_numbers and ticket.person is not UNSET and ticket.box is not None
     }
     if isinstance(command, ChangeAnswers) and envelope.seat is not None:

@@ -155,8 +155,8 @@ def waiting_addons(registration: Registration) -> list[Ticket]:
         return []
     return [
         ticket
-        for ticket in registration.seats
-        if ticket.active and ticket.addon and ticket.addon.status is AddOnStatus.WAITING
+        for ticket in registration.addons()
+        if ticket.addon and ticket.addon.status is AddOnStatus.WAITING
     ]
 
 

@@ -197,7 +197,7 @@ class DoorCommands:
                 device=await self.device(),
             )
             await self.submit("reverse", reversal)
-        for index, ticket in enumerate(registration.seats):
+        for index, ticket in registration.indexed(registration.tickets(with_ended=True)):
             if ticket.checked_in_ms is not None:
                 with ignoring(Refusal.NOT_CHECKED_IN, Refusal.NOT_CONFIRMED, Refusal.UNKNOWN_SEAT):
                     await self.check_in(registration, index, list_key=None, undo=True)
@@ -208,7 +208,7 @@ class DoorCommands:
     ) -> DecidedCommand:
         """Check in the registration's ticket at this index, or undo its check-in."""
         caller = self.request.organizer_key.id
-        ticket = registration.seats[index]
+        ticket = registration.item(registration.item_numbers()[index])
         scan = CheckIn(ticket.number, ticket.holder, self.scan_id, undo=undo, list_key=list_key or UNSET)
         # Record the device or member that scanned. Ids with the prefix `KEY` are API keys and are left out.
         if not undo and not caller.startswith(KEY):

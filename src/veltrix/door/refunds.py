@@ -33,7 +33,6 @@ from veltrix.domain.rules_versions import Fix, Since
 from veltrix.domain.statement import if_cancelled, statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, registration_after
-from veltrix.door.rights import with_addons
 from veltrix.door.sale_schemas import DoorRefundIn, DoorRefundOut
 from veltrix.ports.access import Scope
 from veltrix.ports.paging import all_registrations
@@ -97,7 +96,7 @@ class DoorRefundOperations:
         # A group ticket, such as a family ticket, is returned as a whole and with all add-ons.
         group = registration.group_of(ticket)
         ticket_numbers = tuple(
-            ticket.number for member in group for ticket in with_addons(registration, member)
+            ticket.number for member in group for ticket in registration.with_addons(member.number)
         )
         needs_cancelling = (
             ticket.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
@@ -144,7 +143,7 @@ class DoorRefundOperations:
         if number_and_holder is None:
             raise Problem("invalid_ticket")
         async for registration in all_registrations(self._queries, Filter(event.id)):
-            for ticket in registration.seats:
+            for ticket in registration.tickets(with_ended=True):
                 # A transfer raises the holder version, so a previous holder's code matches no ticket.
                 if (ticket.number, ticket.holder) == number_and_holder and ticket.passed_on is UNSET:
                     return registration, ticket

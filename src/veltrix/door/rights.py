@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.lookup import is_addon_to
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.door.sale_schemas import DoorAddOnIn, DoorSeatIn
 from veltrix.web.problems import Problem
@@ -33,7 +32,7 @@ class DoorRights:
         self, spec: EventSpec, registration: Registration, tickets: Iterable[Ticket]
     ) -> bool:
         """Return whether the caller's check-in lists cover all these tickets of an existing registration."""
-        return all(self.admits(spec, with_addons(registration, ticket)) for ticket in tickets)
+        return all(self.admits(spec, registration.with_addons(ticket.number)) for ticket in tickets)
 
     def admits(self, spec: EventSpec, items: Sequence[Ticket | DoorSeatIn | DoorAddOnIn]) -> bool:
         """Return whether one of the link's check-in lists covers `items`, a ticket followed by its add-ons.
@@ -59,8 +58,3 @@ class DoorRights:
             return check_in_list is not None and check_in_list.admits(type_keys)
 
         return not self.lists or any(map(list_covers_ticket, self.lists))
-
-
-def with_addons(registration: Registration, ticket: Ticket) -> list[Ticket]:
-    """A ticket, followed by its add-ons, including cancelled ones."""
-    return [ticket, *(item for item in registration.seats if is_addon_to(item, ticket.number))]

@@ -108,7 +108,9 @@ class DoorSaleOperations:
         commands = DoorCommands(self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, body)
         registration = await commands.register(await self._build_order(commands, body, paid_by), paid_by)
         for index in [
-            index for index, ticket in enumerate(registration.seats) if body.check_in and ticket.admits
+            index
+            for index, ticket in registration.indexed(registration.tickets(with_ended=True))
+            if body.check_in
         ]:
             with ignoring(Refusal.NOT_ON_LIST, Refusal.LIST_NOT_OPEN):
                 scanned = await commands.check_in(registration, index, body.check_in_list)
@@ -274,7 +276,7 @@ class DoorSaleOperations:
             paid_by=last_payment.payment.source if last_payment else None,
             can_undo=rights.may_undo and registration.status in SEATED and paid_minor == statement.paid_minor,
             # `wished_spot` is set only if a ticket got another seat than the requested one.
-            other_spots=any(ticket.wished_spot for ticket in registration.seats),
+            other_spots=any(ticket.wished_spot for ticket in registration.tickets(with_ended=True)),
             tickets=tickets,
             codes=codes if rights.may_print else [],
         )

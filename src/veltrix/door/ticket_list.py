@@ -346,10 +346,7 @@ def _registration_tickets(
         statement = statement_of(event, registration)
         due_minor, cash_minor = statement.due_minor, statement.reversible_cash_minor
     unanswered = unanswered_by_ticket(event.spec.form, registration, decrypted) if decrypted else {}
-    for index, ticket in enumerate(registration.seats):
-        # Add-ons and donations are not scanned.
-        if not ticket.admits:
-            continue
+    for index, ticket in registration.indexed(registration.tickets(with_ended=True)):
         status = _ticket_status(registration, ticket)
         door_ticket = DoorTicket(ticket.number, ticket.holder, registration.id, status, ticket.category)
         if decrypted is not None and status in ("valid", "unpaid"):

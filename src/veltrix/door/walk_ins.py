@@ -159,7 +159,11 @@ class WalkInOperations:
     async def _undo(self, commands: DoorCommands) -> DecidedCommand:
         """Undo the sale with this scan id. Returns the decision that undid its first check-in."""
         _, sale_fact = await self._queries.decision(commands.command_id("register")) or (None, None)
-        if sale_fact is None or (as_sold := sale_fact.fact.registration) is None or not as_sold.seats:
+        if (
+            sale_fact is None
+            or (as_sold := sale_fact.fact.registration) is None
+            or not as_sold.item_numbers()
+        ):
             raise Problem("unknown_registration")
         current = await self._queries.registration(as_sold.id) or as_sold
         # The cash to hand back: the part of each cash payment that has not been refunded.

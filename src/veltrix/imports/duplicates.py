@@ -12,8 +12,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from msgspec import UNSET
-
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
@@ -181,7 +179,7 @@ class DuplicateFinder:
                 command=command,
                 name=None if contact is None else name_key(contact.name),
                 ticket_types=tuple(
-                    sorted(ticket.category for ticket in original.seats if ticket.addon is UNSET)
+                    sorted(ticket.category for ticket in original.tickets_and_donations(with_ended=True))
                 ),
                 registration=current_by_id.get(original.id)
                 or await queries.registration(original.id)

@@ -370,7 +370,11 @@ class ImportRun:
 
     def _replaced_seat_warnings(self, registration: Registration) -> list[FieldFault]:
         """A warning if tickets got other seats than their row names."""
-        seats = [ticket.spot for ticket in registration.seats if ticket.wished_spot and ticket.spot]
+        seats = [
+            ticket.spot
+            for ticket in registration.tickets(with_ended=True)
+            if ticket.wished_spot and ticket.spot
+        ]
         if not seats:
             return []
         return [

@@ -198,7 +198,7 @@ class Bill:
             number=0,  # the invoice number that marks a sample
             prefix=_SAMPLE_PREFIX,
             date=local_day(registration.changed_ms, spec.time_zone).isoformat(),
-            currency=registration.seats[0].currency,
+            currency=registration.currency,
             lines=(*billing_charges.lines, *others.lines),
             title=spec.title.best(invoice_request.language),
             starts=starts,

@@ -213,7 +213,7 @@ def _with_order_details(texts: InvoiceTexts | None, registration: Registration) 
     """Fill in what was unknown at checkout: ticket numbers, and the payment's method, reference and day."""
     if texts is None or not texts.places:  # only texts from the checkout have `places`
         return texts
-    ticket_numbers = [ticket.number for ticket in registration.seats if ticket.addon is UNSET]
+    ticket_numbers = [ticket.number for ticket in registration.tickets_and_donations(with_ended=True)]
     payment = registration.payment
     # The checkout stored every offered way to pay. Keep only the one that the buyer chose.
     bank_account = None

@@ -278,10 +278,10 @@ class InvoiceService:
             self._ports.vault, [part.registration for part in parts_still_held]
         )
         for part, personal_data in zip(parts_still_held, decrypted, strict=True):
-            for index, ticket in enumerate(part.registration.seats):
-                attendee = (
-                    attendee_out(part.registration, index, personal_data) if ticket.addon is UNSET else None
-                )
+            for index, ticket in part.registration.indexed(
+                part.registration.tickets_and_donations(with_ended=True)
+            ):
+                attendee = attendee_out(part.registration, index, personal_data)
                 if attendee is not None and attendee.name:
                     texts.names[part.numbers[ticket.number]] = attendee.name
         spec = bill.cached_event.event.spec
@@ -402,7 +402,7 @@ class InvoiceService:
                 date=None if invoice is None else invoice.date,
                 cancels=invoice is not None and invoice.cancels is True,
                 total_minor=registration.total_minor() if invoice is None else invoice.total_minor(),
-                currency=registration.seats[0].currency,
+                currency=registration.currency,
                 buyer=None if texts is None else buyer_of(texts),
                 attendees=[] if texts is None else list(dict.fromkeys(texts.names.values())),
                 kept_until=None if invoice is None else registration.kept_until(invoice, years),
@@ -425,7 +425,7 @@ class InvoiceService:
         details = await self.details.offered(bill.cached_event.event.organizer)
         if details is None or details.receipts or not bill.total_minor:
             return False
-        return needs_address(bill.registration.seats[0].currency, bill.total_minor)
+        return needs_address(bill.registration.currency, bill.total_minor)
 
     async def uses_test_money(self, access: RegistrationAccess) -> bool:
         """Return whether the registration is paid, or about to be paid, only with test money.
@@ -474,7 +474,7 @@ def _buyer_holder_version(bill: Bill) -> int | None:
 
 def _validate_buyer(bill: Bill, buyer: Buyer, details: InvoiceDetails, language: str) -> None:
     """Raises `Problem` if the buyer's address is invalid or lacks something that this invoice needs."""
-    total = bill.registration.seats[0].currency, bill.total_minor
+    total = bill.registration.currency, bill.total_minor
     if faults := [
         *check_buyer("/buyer", buyer),
         *_address_faults("/buyer", buyer, details, total, language),

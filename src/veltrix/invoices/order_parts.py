@@ -148,7 +148,12 @@ class OrderFinder:
             for child_id, transferred in _transfers(parent):
                 if (child := await self._queries.registration(child_id)) is not None:
                     nodes.append(
-                        _Node(child, tree_index, parent, _map_ticket_numbers(child.seats, transferred))
+                        _Node(
+                            child,
+                            tree_index,
+                            parent,
+                            _map_ticket_numbers(child.priced_units(with_ended=True), transferred),
+                        )
                     )
             if parent.account is UNSET or parent.account.rebooked is None:
                 continue
@@ -156,7 +161,7 @@ class OrderFinder:
             # A rebooking is complete only once the new registration points back to the old one.
             if child is None or child.account is UNSET or child.account.origin != parent.id:
                 return False
-            tickets = [ticket for ticket in child.seats if ticket.addon is UNSET]
+            tickets = child.tickets_and_donations(with_ended=True)
             nodes.append(
                 _Node(child, tree_index, parent, _map_ticket_numbers(tickets, parent.tickets_and_donations()))
             )
@@ -165,7 +170,9 @@ class OrderFinder:
 
 def _transfers(registration: Registration) -> Iterator[tuple[str, list[Ticket]]]:
     """Yield the id of each registration created by a transfer, with the ticket and its add-ons."""
-    transferred = [ticket for ticket in registration.seats if ticket.passed_on is True]
+    transferred = [
+        ticket for ticket in registration.priced_units(with_ended=True) if ticket.passed_on is True
+    ]
     for ticket in transferred:
         if ticket.addon is UNSET:
             addons = [item for item in transferred if item.addon and item.addon.ticket == ticket.number]
@@ -228,6 +235,6 @@ def _invoice_ticket_numbers(
             inherited_numbers = {number: numbers[parent.id][origin] for number, origin in inherited.items()}
         offsets[registration.id] = offset
         numbers[registration.id] = {
-            ticket.number: offset + ticket.number for ticket in registration.seats
+            number: offset + number for number in registration.item_numbers()
         } | inherited_numbers
     return numbers

@@ -197,10 +197,8 @@ def _state_keys(facts: Iterable[Fact]) -> list[str]:
 
 def _currency(registration: Registration, page: _Page) -> str:
     """Return the registration's currency, preferring priced tickets: a free one may name any currency."""
-    priced = (ticket.currency for ticket in registration.seats if ticket.price_minor)
-    return (
-        next(priced, "") or page.event_settings(registration.event).currency or registration.seats[0].currency
-    )
+    priced = (ticket.currency for ticket in registration.priced_units(with_ended=True) if ticket.price_minor)
+    return next(priced, "") or page.event_settings(registration.event).currency or registration.currency
 
 
 def _day_of(fact: NumberedFact, settings: _EventSettings) -> str:

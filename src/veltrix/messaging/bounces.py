@@ -232,7 +232,7 @@ class BounceHandler:
         # mail.
         payloads = [
             registration.box,
-            *(ticket.box for ticket in registration.seats if ticket.box is not None),
+            *(ticket.box for ticket in registration.guests(with_ended=True) if ticket.box is not None),
         ]
         payload = next((candidate for candidate in payloads if candidate.key_id == notice.key_id), None)
         if payload is None and registration.person == notice.recipient:

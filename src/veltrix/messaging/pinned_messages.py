@@ -79,6 +79,6 @@ def _reader_ids(registration: Registration, ticket_number: int | None) -> set[st
         return {registration.person or registration.box.key_id}
     return {
         ticket.person or ticket.box.key_id
-        for ticket in registration.seats
+        for ticket in registration.guests(with_ended=True)
         if ticket.number == ticket_number and ticket.box
     }

@@ -64,7 +64,10 @@ class SeriesRecipients:
         """
         payloads = {
             payload.key_id: payload
-            for payload in (registration.box, *(ticket.box for ticket in registration.seats))
+            for payload in (
+                registration.box,
+                *(ticket.box for ticket in registration.guests(with_ended=True)),
+            )
             if payload
         }
         people = await decrypt_payloads(

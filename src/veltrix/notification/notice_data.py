@@ -419,7 +419,7 @@ class NoticeDataLoader:
             after = data.numbered_fact.fact.registration
             if after is not None and after.account and (contact := buyer_in(after, order_of(registration))):
                 data.previous_holder = contact
-        elif kind is NoticeKind.RECEIVED or any(ticket.box is not None for ticket in registration.seats):
+        elif kind is NoticeKind.RECEIVED or registration.guests(with_ended=True):
             await self._add_mentioned_payloads(data, kind)
         if kind is NoticeKind.INVOICE:
             data.rebooked_buyer = await self._rebooked_buyer(registration)
@@ -489,7 +489,7 @@ class NoticeDataLoader:
         else:
             data.mentioned_payloads = [
                 ticket.box
-                for ticket in registration.seats
+                for ticket in registration.guests(with_ended=True)
                 if ticket.box is not None and is_named_by_contact(ticket)
             ]
             if kind is NoticeKind.RECEIVED:
@@ -518,7 +518,9 @@ class NoticeDataLoader:
         before = fact.previous
         if before is None:
             return None, None
-        holder_payload = next((ticket.box for ticket in before.seats if ticket.number == fact.seat), None)
+        holder_payload = next(
+            (ticket.box for ticket in before.guests(with_ended=True) if ticket.number == fact.seat), None
+        )
         return holder_payload or before.box, before.box
 
 
@@ -564,7 +566,12 @@ def payload_for(registration: Registration, key_id: str) -> EncryptedPayload | N
     if registration.box.key_id == key_id:
         return registration.box
     return next(
-        (ticket.box for ticket in registration.seats if ticket.box and ticket.box.key_id == key_id), None
+        (
+            ticket.box
+            for ticket in registration.guests(with_ended=True)
+            if ticket.box and ticket.box.key_id == key_id
+        ),
+        None,
     )
 
 
@@ -572,9 +579,7 @@ def _payload_of(registration: Registration, person: str) -> EncryptedPayload | N
     """The present encrypted payload of a person, as contact or as attendee."""
     if registration.person == person:
         return registration.box
-    return next(
-        (ticket.box for ticket in registration.seats if ticket.active and ticket.person == person), None
-    )
+    return next((ticket.box for ticket in registration.guests() if ticket.person == person), None)
 
 
 def _reencrypted_payload(
@@ -585,12 +590,14 @@ def _reencrypted_payload(
     An attendee is recognized by ticket number and address hash or, lacking the hash, by an unchanged transfer
     counter (`holder`). A contact may have become a former holder since.
     """
-    if original_ticket := next((ticket for ticket in data.registration.seats if ticket.box is payload), None):
+    if original_ticket := next(
+        (ticket for ticket in data.registration.guests(with_ended=True) if ticket.box is payload), None
+    ):
         holder_identity = original_ticket.number, original_ticket.person or original_ticket.holder
         return next(
             (
                 ticket.box
-                for ticket in current_registration.seats
+                for ticket in current_registration.guests(with_ended=True)
                 if (ticket.number, ticket.person or ticket.holder) == holder_identity
             ),
             None,
@@ -767,7 +774,7 @@ def _why_no_payment_request(hold_fact: Fact, registration: Registration, event: 
         return NOTHING_TO_PAY
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= now_ms:
         return "the time to pay has passed"
-    if any(ticket.addon is UNSET for ticket in registration.seats[len(hold_fact.registration.seats) :]):
+    if not hold_fact.registration.find_item(registration.tickets_and_donations(with_ended=True)[-1].number):
         return "a ticket was added since, with its own request"
     return ""
 

@@ -621,14 +621,14 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
         registration = await queries.registration(registration_id)
         if registration is None:
             continue
-        guests = {ticket.person for ticket in registration.seats}
+        guests = {ticket.person for ticket in registration.guests(with_ended=True)}
         former_holders = {former.person for former in registration.former_holders or ()}
         exempt_recipients = (
             () if as_attendee or person in former_holders else former_holders
         )  # no mail names a later holder
         transferred_ids = [
             received_id(registration_id, ticket.number)
-            for ticket in registration.seats
+            for ticket in registration.priced_units(with_ended=True)
             if ticket.passed_on is True
         ]
         for related_id in (registration_id, *transferred_ids):

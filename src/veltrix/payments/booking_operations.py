@@ -285,7 +285,7 @@ class BookingPaymentOperations:
                 for booked in visible
                 if is_active_or_unsettled(booked) or booked.registration.id == registration.id
             ],
-            currency=registration.seats[0].currency,
+            currency=registration.currency,
             total_minor=booking.total_minor,
             due_minor=booking.due_minor,
         )

@@ -112,7 +112,7 @@ def validate_payment(body: PaymentBody) -> None:
 
 async def check_refunded_ticket(gateway: CommandGateway, access: RegistrationAccess, number: int) -> None:
     """Raise `Problem` unless a refund can refer to this ticket."""
-    if all(ticket.number != number for ticket in access.registration.seats):
+    if number not in access.registration.item_numbers():
         raise Problem(Refusal.UNKNOWN_SEAT.value)
     # Only business rules with the money journal can tie a refund to a ticket.
     if not await gateway.has_journal(access.cached_event.partition):

@@ -189,7 +189,7 @@ def guests_of(registrations: Iterable[Registration]) -> list[tuple[str, str, str
     return [
         (registration.event, ticket.person, registration.id)
         for registration in registrations
-        for ticket in registration.seats
+        for ticket in registration.guests(with_ended=True)
         if ticket.person is not UNSET
     ]
 
@@ -205,7 +205,7 @@ def occupied_seat_rows(changes: Changes) -> list[tuple[str, str | None, int]]:
         (registration.event, registration.seat_of(ticket), ticket.number)
         for registration in (changes.registrations if events else ())
         if registration.event in events
-        for ticket in registration.seats
+        for ticket in registration.tickets(with_ended=True)
     ]
 
 

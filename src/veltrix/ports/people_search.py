@@ -183,7 +183,7 @@ class GuestList:
             return
         keys = [
             registration.person,
-            *(ticket.person for ticket in registration.seats if ticket.active and ticket.person),
+            *(ticket.person for ticket in registration.guests() if ticket.person),
         ]
         if registration.invitation is not UNSET:
             keys.append(str(registration.invitation))

@@ -102,18 +102,16 @@ class Filter:
             registration.status is not RegistrationStatus.DELETED
             and (self.statuses is None or registration.status in self.statuses)
             and (self.person is None or registration.person == self.person)
-            and (self.guest is None or any(ticket.person == self.guest for ticket in registration.seats))
+            and (
+                self.guest is None
+                or any(ticket.person == self.guest for ticket in registration.guests(with_ended=True))
+            )
             and (self.payments is None or not self.payments.isdisjoint(registration.payment_states()))
             and (
                 self.category is None
-                or any(
-                    ticket.category in self.category.split(",") for ticket in registration.active_tickets()
-                )
+                or any(ticket.category in self.category.split(",") for ticket in registration.priced_units())
             )
-            and (
-                self.addon is None
-                or self.addon in [ticket.category for ticket in registration.active_tickets()]
-            )
+            and (self.addon is None or self.addon in [ticket.category for ticket in registration.addons()])
             and (self.checked_in is None or self.checked_in == registration.checked_in())
             and (not self.waiting_addons or (registration.status in SEATED and registration.waits()))
         )

@@ -307,7 +307,7 @@ def _changed_data(fact: Fact) -> tuple[str, str]:
     """
     registration = fact.registration
     assert registration is not None, "a change is about a registration"
-    for ticket in registration.seats if fact.seat is not None else ():
+    for ticket in registration.guests(with_ended=True) if fact.seat is not None else ():
         if ticket.number == fact.seat and ticket.box is not None and ticket.person is not UNSET:
             return ticket.person, ticket.box.key_id
     return registration.person, registration.box.key_id

@@ -48,7 +48,7 @@ class RegistrationAccess:
         """
         if self.seat is None:
             return self.registration.person
-        (ticket,) = (candidate for candidate in self.registration.seats if candidate.number == self.seat)
+        ticket = self.registration.item(self.seat)
         return "" if ticket.person is UNSET else ticket.person
 
     @property
@@ -56,8 +56,8 @@ class RegistrationAccess:
         """Whether the link is for a single ticket whose attendee has not entered their name yet."""
         # A ticket's `box` is its attendee's encrypted personal data.
         return any(
-            ticket.number == self.seat and ticket.box is None and ticket.active
-            for ticket in self.registration.seats
+            ticket.number == self.seat and ticket.box is None
+            for ticket in self.registration.tickets_and_donations()
         )
 
     def may_read(self, file: RequestedFile) -> bool:

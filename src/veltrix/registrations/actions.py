@@ -541,7 +541,7 @@ class RegistrationOperations:
             view.link, view.url = access.link or "", self._links.page(access.link or "")
         elif access.link is not None:
             hide_other_attendees(out, decrypted, registration)
-            for index, ticket in enumerate(registration.seats):
+            for index, ticket in registration.indexed(registration.tickets()):
                 if decrypted.person and is_missing_details(
                     registration, index, decrypted.person, access.cached_event.event.spec
                 ):
@@ -631,11 +631,7 @@ class RegistrationOperations:
         """Resolve the link of a single ticket. Raises `Problem` unknown_registration or link_replaced."""
         link = self._links.signer.read_ticket_link(text)
         registration = None if link is None else await self._reads.registration(link.registration)
-        ticket = (
-            None
-            if link is None or registration is None
-            else next((candidate for candidate in registration.seats if candidate.number == link.seat), None)
-        )
+        ticket = None if link is None or registration is None else registration.find_item(link.seat)
         if link is None or registration is None or ticket is None:
             raise Problem("unknown_registration")
         if not any(self._links.signer.verify_ticket_link(link, version) for version in ticket.link_holders()):

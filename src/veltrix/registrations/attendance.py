@@ -51,8 +51,8 @@ class AttendanceOperations:
         page = registrations[:limit]
         rows = []
         for registration, decrypted in zip(page, await decrypt_registrations(self._vault, page), strict=True):
-            for index, ticket in enumerate(registration.seats):
-                if not ticket.admits or ticket.passed_on or registration.is_test_mode:
+            for index, ticket in registration.indexed(registration.tickets(with_ended=True)):
+                if ticket.passed_on or registration.is_test_mode:
                     continue
                 days = days_attended(event.spec, ticket)
                 cancelled = not ticket.active or registration.status is RegistrationStatus.CANCELLED

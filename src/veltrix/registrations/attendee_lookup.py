@@ -10,8 +10,6 @@ import asyncio
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeVar
 
-from msgspec import UNSET
-
 from veltrix.commands.registration_scan import scan_registrations
 from veltrix.domain import limits
 from veltrix.domain.orders.registration import Registration
@@ -58,11 +56,7 @@ def ticket_numbers_of_person(
     """
     person = decrypted.person
     numbers: list[int] = []
-    for index, ticket in enumerate(registration.seats):
-        if ticket.addon is not UNSET:  # an add-on always follows its ticket
-            if ticket.addon.ticket in numbers:
-                numbers.append(ticket.number)
-            continue
+    for index, ticket in registration.indexed(registration.tickets_and_donations(with_ended=True)):
         # `decrypted.seats` has the holders whose data is encrypted separately; None if erased.
         if ticket.number in decrypted.seats:
             holder = decrypted.seats[ticket.number]
@@ -73,7 +67,7 @@ def ticket_numbers_of_person(
             attendee = person.attendees[index] if index < len(person.attendees) else None
             email = person.email if attendee is None else attendee.email
         if matches(email):
-            numbers.append(ticket.number)
+            numbers += [item.number for item in registration.with_addons(ticket.number)]
     return numbers
 
 

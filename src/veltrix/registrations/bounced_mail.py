@@ -44,7 +44,7 @@ class BouncedMail:
                 continue
             holders = {
                 registration.person,
-                *(ticket.person for ticket in registration.seats if ticket.active),
+                *(ticket.person for ticket in registration.guests()),
             }
             if not failed_recipients.isdisjoint(holders):
                 bounced.add(registration_id)

@@ -441,7 +441,7 @@ class CorrectionOperations:
         new_person = msgspec.structs.replace(old_person, email=cleaned_email(email))
         form_version = cached_event.event.spec.form.version
         payload = await self._encrypt(new_person, form_version, access, request)
-        ticket = next(candidate for candidate in access.registration.seats if candidate.number == number)
+        ticket = access.registration.item(number)
         person_hash = cached_event.hashes.person(canonical_email(new_person.email) or "")
         change = ChangeAnswers(access.registration.id, person_hash, payload, form_version)
         return replace(access, holder=ticket.holder, seat=number), change
@@ -481,7 +481,7 @@ class CorrectionOperations:
         new_person.decline_note, new_person.combined = old_person.decline_note, old_person.combined
         new_person.metadata = _merge_patch(old_person.metadata, body.metadata)
         new_person.consents = old_person.consents if body.consents is None else consents_of(body.consents)
-        ticket_count = len(registration.seats)
+        ticket_count = len(registration.item_numbers())
         attendees = _pad_with_none(old_person.attendees, ticket_count)
         ticket_answers = _pad_with_none(old_person.seat_answers, ticket_count)
         for index, change in enumerate(body.seats):
@@ -510,9 +510,11 @@ class CorrectionOperations:
         """Apply one ticket's change to `attendees` and `answers` in place, and return its faults."""
         registration = access.registration
         form = access.cached_event.event.spec.form
-        indexes = [index for index, ticket in enumerate(registration.seats) if ticket.number == change.number]
+        indexes = [
+            index for index, number in enumerate(registration.item_numbers()) if number == change.number
+        ]
         # A ticket with its own payload belongs to a guest, and is changed through the guest's link.
-        if not indexes or registration.seats[indexes[0]].box is not None:
+        if not indexes or registration.item(change.number).box is not None:
             return [FieldFault(f"{pointer}/number", "no_id")]
         faults: list[FieldFault] = []
         if change.attendee is not UNSET:
@@ -582,10 +584,8 @@ def _changed_fields(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, 
 def _replaces_a_name(body: ChangeBody, access: RegistrationAccess, data: PersonalData) -> bool:
     """Return whether the change replaces an existing name. Naming an unnamed companion does not count."""
     contact = data.person
-    tickets = access.registration.seats
-    attendees = dict(
-        zip((ticket.number for ticket in tickets), contact.attendees if contact else (), strict=False)
-    )
+    numbers = access.registration.item_numbers()
+    attendees = dict(zip(numbers, contact.attendees if contact else (), strict=False))
     # Names are keyed by ticket number, and the contact's by None. The first ticket defaults to the contact.
     old_names: dict[int | None, str] = {
         number: person.name
@@ -594,7 +594,7 @@ def _replaces_a_name(body: ChangeBody, access: RegistrationAccess, data: Persona
         if person
     }
     if contact is not None:
-        old_names = {None: contact.name, tickets[0].number: contact.name} | old_names
+        old_names = {None: contact.name, numbers[0]: contact.name} | old_names
     new_names = {} if body.contact is None or body.contact.name is None else {access.seat: body.contact.name}
     for change in body.seats:
         if change.attendee is not UNSET:
@@ -652,14 +652,14 @@ def _check_form(
     answers_by_ticket: list[dict[str, FormAnswer] | None],
 ) -> list[FieldFault]:
     """Validate the answers against the current form. One ticket's missing answer does not block another's."""
-    old_ticket_answers = _pad_with_none(old_person.seat_answers, len(registration.seats))
+    old_ticket_answers = _pad_with_none(old_person.seat_answers, len(registration.item_numbers()))
     ticket_answers: list[dict[str, FormAnswer]] = []
     ticket_types = []
     # The keys of the changed answers, by the JSON path of their ticket; "" is the registration itself.
     changed_keys = {"": [*body.answers]}
-    for index, ticket in enumerate(registration.seats):
-        # Skip add-ons, and guests, whose answers are in their own encrypted data (`box`).
-        if ticket.active and ticket.box is None and ticket.addon is UNSET:
+    for index, ticket in registration.indexed(registration.tickets_and_donations()):
+        # Skip guests, whose answers are in their own encrypted data (`box`).
+        if ticket.box is None:
             changed_keys[f"/seats/{len(ticket_answers)}"] = [
                 key for change in body.seats if change.number == ticket.number for key in change.answers
             ]

@@ -295,13 +295,13 @@ class HistoryOperations:
             entry.reason = _money_reason(fact)
             if fact.seat is not None:
                 entry.seat = fact.seat
-                ticket = next((each for each in registration.seats if each.number == fact.seat), None)
+                ticket = registration.find_item(fact.seat)
                 if ticket and fact.kind in _FACTS_WITH_TICKET_TYPE:
                     entry.category, entry.slot = ticket.category, ticket.slot
                 elif ticket and ticket.addon is not UNSET:
                     entry.slot = ticket.slot
             if amount_minor:
-                entry.amount_minor, entry.currency = amount_minor, registration.seats[0].currency
+                entry.amount_minor, entry.currency = amount_minor, registration.currency
             timeline.append((numbered.log_time_ms, entry))
         return timeline
 
@@ -387,7 +387,7 @@ def _legacy_check_ins(
     """Check-ins from before there was an audit log."""
     if any(record.value.operation == CHECK_IN for record in audit_records):
         return
-    for ticket in registration.seats:
+    for ticket in registration.tickets(with_ended=True):
         if ticket.checked_in_ms is not None:
             yield (
                 ticket.checked_in_ms,

@@ -236,7 +236,7 @@ class PeopleIndex:
             if registration.decided_ms > numbered.log_time_ms:  # a later registration is not erased
                 continue
             if erased_person == registration.person or any(
-                ticket.person == erased_person for ticket in registration.seats
+                ticket.person == erased_person for ticket in registration.guests(with_ended=True)
             ):
                 # Keep counting the registration's tickets, but without its answers.
                 if entry.report_answers is not None:
@@ -353,7 +353,7 @@ def _entries_in_slot(entries: list[_IndexEntry], event: Event, key: str) -> list
         entry
         for entry in entries
         if entry.registration.status in ACTIVE
-        if any(ticket.slot in slots for ticket in entry.registration.seats if ticket.active or is_cancelled)
+        if any(ticket.slot in slots for ticket in entry.registration.places(with_ended=is_cancelled))
     ]
 
 
@@ -379,9 +379,7 @@ def _answers_of(registration: Registration, data: PersonalData) -> Iterator[tupl
     """Yield the answers for the registration and its active tickets, as text."""
     person = data.person
     answer_sets = [] if person is None else [person.answers]
-    for index, ticket in enumerate(registration.seats if person is not None or data.seats else ()):
-        if not ticket.active:
-            continue
+    for index, ticket in registration.indexed(registration.tickets()):
         if ticket.number in data.seats:  # the attendee's data is stored apart from the contact's
             holder = data.seats[ticket.number]
             answer_sets.append({} if holder is None else holder.answers)

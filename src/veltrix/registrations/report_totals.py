@@ -96,7 +96,7 @@ class ReportTotals:
         )
         quarter = registration.decided_ms // 1000 // _QUARTER_HOUR_S
         states_by_ticket: dict[int, list[tuple[str, int]]] = {}
-        for item in registration.seats:
+        for item in registration.places(with_ended=True) + registration.donations(with_ended=True):
             state = _ticket_state(registration, item)
             if state is None:
                 continue
@@ -109,7 +109,7 @@ class ReportTotals:
             if state == _SEATED:
                 sales_row[_UNPAID] += times * unpaid
                 sales_row[_AMOUNT] += times * (item.price_minor - _test_money_minor(registration, item))
-            if state != _CANCELLED:
+            if state != _CANCELLED and not item.donation:
                 ticket_number = item.number if item.addon is UNSET else item.addon.ticket
                 states_by_ticket.setdefault(ticket_number, []).append((item.category, state))
         if not states_by_ticket:
@@ -178,9 +178,7 @@ def report_answers_of(registration: Registration, data: PersonalData) -> ReportA
     """Return the answers for a registration and for each of its active tickets, except erased ones."""
     person = data.person
     answer_sets = [() if person is None else tuple(_answer_pairs(shown_answers(person.answers).items()))]
-    for index, ticket in enumerate(registration.seats):
-        if not ticket.active or ticket.addon is not UNSET:
-            continue
+    for index, ticket in registration.indexed(registration.tickets()):
         answers: dict[str, Answer] | None = None
         if ticket.number in data.seats:  # the attendee's data is stored apart from the contact's
             holder = data.seats[ticket.number]

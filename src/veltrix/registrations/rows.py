@@ -122,7 +122,8 @@ class RegistrationRows:
     ) -> list[SeatRow]:
         contact = row.contact or None
         rows = []
-        for ticket, ticket_out in zip(registration.seats, row.seats, strict=True):
+        for ticket_out in row.seats:
+            ticket = registration.item(ticket_out.number)
             attendee = ticket_out.attendee or None
             ticket_code = None
             if ticket.active and ticket.admits and registration.status is RegistrationStatus.CONFIRMED:

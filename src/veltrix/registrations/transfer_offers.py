@@ -246,8 +246,8 @@ class TransferOfferOperations:
         offered_by_contact = ticket.box is None or access.as_contact
         giver = decrypted.person if offered_by_contact else decrypted.seats[ticket.number]
         offered_tickets = []
-        for candidate in registration.active_tickets():
-            if candidate is ticket or (candidate.addon and candidate.addon.ticket == ticket.number):
+        for candidate in registration.with_addons(ticket.number):
+            if candidate.active:
                 ticket_type = spec.ticket_type(candidate.category)
                 slot = find_slot(spec, candidate.slot)
                 title = ticket_title(spec, ticket_type, slot, language) if ticket_type else candidate.category
@@ -286,11 +286,7 @@ class TransferOfferOperations:
         if offer is None or self._clock.now_ms() >= offer.until_h * _HOUR_MS:
             raise Problem("offer_over")
         registration = await self._reads.registration(offer.registration)
-        ticket = (
-            None
-            if registration is None
-            else next((candidate for candidate in registration.seats if candidate.number == offer.seat), None)
-        )
+        ticket = None if registration is None else registration.find_item(offer.seat)
         if registration is None or ticket is None:
             raise Problem("offer_over")
         if allow_accepted and ticket.active:  # not split off: the ticket stayed and has its next holder

@@ -147,7 +147,7 @@ class UpdateRecipients:
                     booked._replace(link=link, holds_pass=has_pass, calendar=entries(None)),
                 )
             )
-        for ticket in registration.active_tickets():
+        for ticket in registration.guests():
             if (guest := decrypted.seats.get(ticket.number)) is not None:
                 link = page(signer.ticket_link(registration.id, ticket.number, ticket.holder))
                 people.append(

@@ -117,11 +117,16 @@ class EventTaskFinder:
         type_keys = {key for question in ticket_type_questions(form) for key in question.asked_with}
         order_ids = []
         async for page in registration_pages(self.ports.queries, Filter(event.id, SEATED)):
-            asked = [order for order in page if any(ticket.category in type_keys for ticket in order.seats)]
+            asked = [
+                order
+                for order in page
+                if any(ticket.category in type_keys for ticket in order.places(with_ended=True))
+            ]
             for order, data in zip(asked, await decrypt_registrations(self.ports.vault, asked), strict=True):
                 unanswered = unanswered_by_ticket(form, order, data)
                 if any(
-                    ticket.number in unanswered and not ticket.is_checked_in(None) for ticket in order.seats
+                    ticket.number in unanswered and not ticket.is_checked_in(None)
+                    for ticket in order.tickets(with_ended=True)
                 ):
                     order_ids.append(order.id)
         task = Task.from_cases(TaskKind.MISSING_ANSWERS, event.id, order_ids[::-1], _start_deadline_ms(event))

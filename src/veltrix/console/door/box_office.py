@@ -272,7 +272,7 @@ class BoxOfficePages:
             tendered=_likely_tendered(sale.paid_minor, sale.currency),
             by_phone=await self._online_sales.accepts_real_payments(event),
             qr_code=partial(self._links.ticket_qr_code, event.id),
-            items=registration.active_tickets() if registration else (),
+            items=registration.places() if registration else (),
             ticket_kind_label=ticket_kind_label,
             scheduled_for=lambda seat: (
                 scheduled_for(registration, event.spec, [seat]) if registration else event.spec

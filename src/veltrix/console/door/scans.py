@@ -179,7 +179,7 @@ class Scanner:
         if is_id(REGISTRATION, scan.registration):
             registration = await self._queries.registration(scan.registration)
         # The phone supplied these ids, so check that they name a ticket of this event.
-        if registration is None or scan.seat not in [ticket.number for ticket in registration.seats]:
+        if registration is None or scan.seat not in registration.item_numbers():
             return
         if registration.event != helper.cached_event.event.id:
             return

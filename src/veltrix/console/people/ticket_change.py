@@ -5,16 +5,16 @@ from __future__ import annotations
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.rules.lookup import active_ticket
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.statement import Statement, if_moved, statement_of
+from veltrix.formatting.number_parsing import whole_number
 
 
 async def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
     """Describe the price difference; empty unless the form names an active ticket and a different type."""
     target = event.spec.ticket_type(fields.get("category", ""))
-    ticket = next(
-        (ticket for ticket in registration.active_tickets() if str(ticket.number) == fields.get("seat")), None
-    )
+    ticket = active_ticket(registration, whole_number(fields.get("seat", "")) or 0)
     if target is None or ticket is None or ticket.category == target.key:
         return ""
     before = statement_of(event, registration)

@@ -298,7 +298,7 @@ class Renderer:
         ]
         if pass_terms_of(data.event.spec, data.registration):  # the code of a pass is not valid for check-in
             lines = [line._replace(code="") for line in lines]
-        if any(ticket.addon is not UNSET for ticket in data.registration.seats):
+        if data.registration.addons(with_ended=True):
             lines = [line._replace(addons=_addons(line.number, data, kind)) for line in lines]
         return lines
 
@@ -402,7 +402,7 @@ def _variant(
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
     if join_url := join_url_for(data.event, registration):
         variant = variant._replace(join_url=join_url, has_new_join_url=changes_only_join_url(data.fact))
-    if any(ticket.is_paid_elsewhere for ticket in registration.seats):
+    if any(ticket.is_paid_elsewhere for ticket in registration.priced_units(with_ended=True)):
         variant = variant._replace(paid_elsewhere=True)
     if data.fact.reason == APPROVED or person.decline_note:
         variant = variant._replace(
@@ -433,9 +433,8 @@ def _variant(
         variant = variant._replace(rebooked_from=person.instead_of.starts)
     if registration.booking and kind in (NoticeKind.EXPIRED, NoticeKind.CANCELLED):
         variant = variant._replace(is_part_of_booking=True)
-    has_addons = any(ticket.addon is not UNSET for ticket in registration.seats)
     if (
-        has_addons
+        registration.addons(with_ended=True)
         or is_attendee
         or data.giver_key_id
         or data.earlier_registration
@@ -524,7 +523,7 @@ def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedu
 
 def _has_lost_last_slot(data: NoticeData) -> bool:
     """Return whether the cancelled slot has left its ticket without a required slot."""
-    tickets = data.registration.seats
+    tickets = data.registration.addons(with_ended=True)
     stranded = stranded_tickets(data.event.spec, data.registration)
     return any(
         ticket.addon and ticket.addon.ticket in stranded
@@ -543,7 +542,7 @@ def _with_moved_slots(variant: Variant, data: NoticeData, lines: Sequence[Ticket
     moved_rows = only_moved_rows(data.fact)
     moved_tickets = [
         ticket
-        for ticket in sorted_by_slot(spec, registration.active_tickets())
+        for ticket in sorted_by_slot(spec, registration.places())
         if ticket.slot and is_among(ticket.slot, moved_rows)
         if (ticket.addon.ticket if ticket.addon else ticket.number) in ticket_numbers
     ]
@@ -560,7 +559,9 @@ def _changed_slot(data: NoticeData, kind: NoticeKind) -> list[ScheduleEntry]:
     """The slot that a confirmed ticket has gained or lost, for a mail that has no other calendar files."""
     if not kind.spec.about_addon or data.registration.status is not RegistrationStatus.CONFIRMED:
         return []
-    tickets = (ticket for ticket in data.registration.seats if ticket.number == data.fact.seat)
+    tickets = (
+        ticket for ticket in data.registration.addons(with_ended=True) if ticket.number == data.fact.seat
+    )
     return [
         entry
         for ticket in tickets
@@ -571,7 +572,7 @@ def _changed_slot(data: NoticeData, kind: NoticeKind) -> list[ScheduleEntry]:
 def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
     """Return whether the organizer added the registration, and the amount due can be paid online."""
     payment_terms = data.event.spec.payment
-    tickets = data.registration.seats
+    tickets = data.registration.priced_units(with_ended=True)
     is_due = balance.statement.due_minor > 0 and tickets[0].arranged is not UNSET
     return is_due and payment_terms is not None and payment_terms.online is not None
 
@@ -617,21 +618,26 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
     """Return the template inputs about add-ons, payment and other people."""
     registration = data.registration
     if kind.spec.about_addon:
-        addons = [ticket for ticket in registration.seats if ticket.number == data.fact.seat]
+        addons = [
+            ticket for ticket in registration.priced_units(with_ended=True) if ticket.number == data.fact.seat
+        ]
     elif kind is NoticeKind.ADDON_EXPIRED:
-        addons = [ticket for ticket in registration.seats if _has_addon_status(ticket, AddOnStatus.EXPIRED)]
-    elif registration.status in SEATED:
         addons = [
             ticket
-            for ticket in registration.seats
-            if ticket.active and _has_addon_status(ticket, AddOnStatus.WAITING)
+            for ticket in registration.addons(with_ended=True)
+            if _has_addon_status(ticket, AddOnStatus.EXPIRED)
+        ]
+    elif registration.status in SEATED:
+        addons = [
+            ticket for ticket in registration.addons() if _has_addon_status(ticket, AddOnStatus.WAITING)
         ]
     else:
         addons = []
     addons = [ticket for ticket in addons if not ticket.admits]  # a donation is named like an add-on
     return _payment_details(kind, data)._replace(
         has_ticket_link=any(
-            ticket.person is not UNSET and ticket.box is data.payload for ticket in registration.seats
+            ticket.person is not UNSET and ticket.box is data.payload
+            for ticket in registration.guests(with_ended=True)
         ),
         addon=addons[0].kind if len(addons) == 1 else "",
         addon_status=addons[0].addon.status.value if addons and addons[0].addon else "",
@@ -665,7 +671,7 @@ def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[Add
     spec = data.event.spec
     lines: list[AddOnLine] = []
     reminder_day = day_of(data.fact, spec) if kind is NoticeKind.REMINDER else None
-    for item in sorted_by_slot(spec, registration.seats):
+    for item in sorted_by_slot(spec, registration.addons(with_ended=True)):
         addon = item.addon
         slot = find_slot(spec, item.slot)
         if reminder_day and slot and slot.row.day != reminder_day.key:
@@ -726,8 +732,10 @@ def _shown_tickets(data: NoticeData) -> list[tuple[int, Ticket]]:
     """Return the tickets that the mail lists, without add-ons, each with its index in the registration."""
     return [
         (index, ticket)
-        for index, ticket in enumerate(data.registration.seats)
-        if ticket.addon is UNSET and _is_shown(ticket, data, is_attendee=data.is_for_attendee)
+        for index, ticket in data.registration.indexed(
+            data.registration.tickets_and_donations(with_ended=True)
+        )
+        if _is_shown(ticket, data, is_attendee=data.is_for_attendee)
     ]
 
 

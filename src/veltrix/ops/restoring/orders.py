@@ -85,9 +85,14 @@ async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
         if order.changed_ms > after_ms:
             (data,) = await decrypt_registrations(stores.vault, [order])
             buyer = f"{data.person.name} <{data.person.email}>" if data.person else "erased"
-            parts = [buyer, f"{len(order.seats)} ticket(s)", order.status, format_timestamp(order.changed_ms)]
+            parts = [
+                buyer,
+                f"{len(order.tickets(with_ended=True))} ticket(s)",
+                order.status,
+                format_timestamp(order.changed_ms),
+            ]
             if order.payment and order.payment.paid_minor:
-                parts.append(f"{amount(order.payment.paid_minor, order.seats[0].currency, 'en')} paid")
+                parts.append(f"{amount(order.payment.paid_minor, order.currency, 'en')} paid")
             parts += (
                 f"{'credit note' if invoice.cancels else 'invoice'} {invoice.name}"
                 for invoice in order.invoices or ()

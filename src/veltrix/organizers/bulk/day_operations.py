@@ -333,7 +333,7 @@ def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Regi
     impact.people += len(all_addressees(registration, NoticeKind.DAY_CANCELLED))
     impact.paid_elsewhere += registration.has_paid_elsewhere()
     spec = event.spec.with_days(day if other.key == day.key else other for other in event.spec.days)
-    slots = (find_slot(event.spec, ticket.slot) for ticket in registration.seats)
+    slots = (find_slot(event.spec, ticket.slot) for ticket in registration.places(with_ended=True))
     day_slots = {slot.key for slot in slots if slot and slot.row.day == day.key}
     slot_prices = _ticket_prices(registration, tickets_in_slots(registration, day_slots))
     day_ticket_prices = _ticket_prices(registration, tickets_on_refunded_days(spec, registration))
@@ -359,6 +359,6 @@ def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Regi
 def _ticket_prices(registration: Registration, numbers: set[int]) -> dict[int, int]:
     return {
         ticket.number: ticket.price_minor
-        for ticket in registration.seats
+        for ticket in registration.priced_units(with_ended=True)
         if ticket.number in numbers and ticket.price_minor
     }

@@ -332,7 +332,7 @@ class RescheduleOperations:
             impact.people += people
             impact.calendars += people if order.status is RegistrationStatus.CONFIRMED else 0
             impact.bookings += sum(
-                row_key_of(ticket.slot) in moved_row_keys for ticket in order.active_tickets() if ticket.slot
+                row_key_of(ticket.slot) in moved_row_keys for ticket in order.places() if ticket.slot
             )
             impact.used_tickets += sum(ticket.is_checked_in(day=None) for ticket in order.tickets())
             impact.payment_deadlines += rescheduled_order(event, order) != order

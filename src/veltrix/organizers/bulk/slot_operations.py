@@ -1,7 +1,7 @@
 """API operations that list the bookings of an event's time slots, and cancel slots.
 
 A programme item, such as a guided tour, can have a row of slots with the keys `tour/1`, `tour/2` and so on. A
-booking is a ticket or add-on (in `registration.seats`) for one slot.
+booking is a ticket or add-on for one slot.
 
 Cancelling `tour/2` closes it for sale, and a background job (`step`) cancels and refunds its bookings. The
 job is stored first and also closes the slot itself, so a crash cannot leave a booking in a cancelled slot.
@@ -113,7 +113,10 @@ class SlotOperations:
         with_slots = [
             registration
             for registration in registrations[:limit]
-            if any(ticket.slot and ticket.slot.startswith(prefix) for ticket in registration.seats)
+            if any(
+                ticket.slot and ticket.slot.startswith(prefix)
+                for ticket in registration.places(with_ended=True)
+            )
         ]
         people = await decrypt_registrations(self._vault, with_slots)
         by_position = {
@@ -253,15 +256,14 @@ def _next_cancel_command(spec: EventSpec, registration: Registration) -> Cancel 
     if not numbers:
         return None
     return Cancel(
-        registration.id, None if len(numbers) == len(registration.active_tickets()) else min(numbers)
+        registration.id,
+        None if len(numbers) == len(registration.places() + registration.donations()) else min(numbers),
     )
 
 
 def _bookings(event: Event, registration: Registration, people: PersonalData) -> Iterator[SlotBooking]:
     """Yield the registration's bookings. An add-on's slot has its own check-in list, named after its row."""
-    for index, ticket in enumerate(registration.seats):
-        if not ticket.active or ticket.addon:
-            continue
+    for index, ticket in registration.indexed(registration.tickets()):
         attendee = attendee_out(registration, index, people)
         tickets = [ticket, *active_addons(registration, ticket.number)]
         slot_tickets = [(ticket, slot) for ticket in tickets if (slot := find_slot(event.spec, ticket.slot))]

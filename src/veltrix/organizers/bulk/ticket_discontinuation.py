@@ -53,7 +53,7 @@ def _unknown_ticket_type(field: str, value: str, expected: Iterable[str]) -> Pro
 def has_ticket_type(registration: Registration, type_key: str) -> bool:
     """Whether a registration has, or is waitlisted for, a ticket of this type."""
     return registration.status in ACTIVE and any(
-        ticket.category == type_key for ticket in registration.active_tickets()
+        ticket.category == type_key for ticket in registration.priced_units()
     )
 
 
@@ -65,12 +65,7 @@ def discontinuation_requests(
     If `target_key` is empty, the requests cancel the tickets. `seat` is the API's name for a ticket number.
     """
     path = f"/v1/registrations/{registration.id}"
-    # The other tickets of a group (`part_of`) follow the group's first ticket.
-    numbers = [
-        ticket.number
-        for ticket in registration.active_tickets()
-        if ticket.category == type_key and not ticket.part_of
-    ]
+    numbers = [ticket.number for ticket in registration.priced_units() if ticket.category == type_key]
     if target_key:
         return [(f"{path}/move", {"seat": number, "category": target_key}) for number in numbers]
     return [(f"{path}/cancel", {"seat": number}) for number in numbers]
@@ -84,7 +79,8 @@ def discontinuation_refund_minor(
     if not balance_before.paid_minor:
         return 0
     target = event.spec.ticket_type(target_key)
-    discontinued = {ticket.number for ticket in registration.active_tickets() if ticket.category == type_key}
+    items = registration.places() + registration.donations()
+    discontinued = {item.number for item in items if item.category == type_key}
 
     def change(ticket: Ticket) -> Ticket:
         if ticket.number in discontinued and target is not None:

@@ -245,9 +245,7 @@ class AnswerRetention:
         """Build the command that replaces the data of a registration or of one ticket, under a new key."""
         payload, person_hash = registration.box, registration.person
         if ticket_number is not None:
-            (guest_ticket,) = (
-                candidate for candidate in registration.seats if candidate.number == ticket_number
-            )
+            guest_ticket = registration.item(ticket_number)
             assert guest_ticket.box is not None, "its data was read"
             payload = guest_ticket.box
             person_hash = person_hash if guest_ticket.person is UNSET else guest_ticket.person

@@ -299,11 +299,8 @@ class PersonalDataExportOperations:
             ).decisions
             if fact is not None and fact.fact.seat == access.seat
         ]
-        ticket_numbers = [
-            ticket.number
-            for ticket in registration.seats
-            if access.seat == (ticket.number if ticket.addon is UNSET else ticket.addon.ticket)
-        ]
+        own_tickets = tuple(registration.with_addons(access.seat))
+        ticket_numbers = [ticket.number for ticket in own_tickets]
         export = KeptEvent(
             event=cached_event.event.id,
             title=cached_event.event.spec.title.best(""),
@@ -313,7 +310,6 @@ class PersonalDataExportOperations:
             notices=await self._export_notices(registration.id, person_hash, decisions),
             seats=list(self._export_tickets(registration, decrypted, ticket_numbers)),
         )
-        own_tickets = tuple(ticket for ticket in registration.seats if ticket.number in ticket_numbers)
         return export, SubjectEventData(
             cached_event,
             person_hash,
@@ -329,7 +325,8 @@ class PersonalDataExportOperations:
         signer = self._signer
         body = add_details(registration_out(registration, None), registration)
         add_attendees(body, decrypted)
-        for ticket, ticket_out in zip(registration.seats, body.seats, strict=True):
+        for ticket_out in body.seats:
+            ticket = registration.item(ticket_out.number)
             if ticket.number in numbers and ticket_out.attendee:
                 code = signer.ticket(registration.event, ticket.number, ticket.holder)
                 yield KeptSeat(

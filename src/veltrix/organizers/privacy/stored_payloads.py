@@ -99,6 +99,6 @@ async def _payloads_in_facts(
             for encrypted, person in payloads_of(registration):
                 if person is not None and encrypted.key_id not in seen_keys:
                     seen_keys.add(encrypted.key_id)
-                    is_guest = any(ticket.box is encrypted for ticket in registration.seats)
+                    is_guest = any(ticket.box is encrypted for ticket in registration.guests(with_ended=True))
                     payloads.append(StoredPayload(registration.event, encrypted, person, is_guest))
         yield payloads

@@ -71,7 +71,7 @@ class NoteData(PersonalDataStore):
         """
         for presence in subject.presences:
             for registration in presence.guest_registrations:
-                for ticket in registration.seats:
+                for ticket in registration.guests(with_ended=True):
                     if ticket.box is not None and ticket.person == presence.person:
                         await self._notes.move_to_key(subject.organizer, registration.id, ticket.box.key_id)
 

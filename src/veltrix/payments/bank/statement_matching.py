@@ -196,7 +196,9 @@ class PaymentMatcher:
         missing = set(numbers)
         async for page in self._readable(event, registration_pages(self._queries, Filter(event))):
             for registration in page:
-                for number, payer in payers_by_number(registration).items() if registration.seats else ():
+                for number, payer in (
+                    payers_by_number(registration).items() if registration.item_numbers() else ()
+                ):
                     if number in missing:
                         missing.remove(number)
                         yield number, registration, payer

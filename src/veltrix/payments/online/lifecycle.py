@@ -539,7 +539,7 @@ class OnlinePayments:
             if (opened := open_checkout_of(registration)) is not None
         }
         payment.amount_minor = sum(amounts.values()) + sum(payment.transferred.values())
-        payment.currency = held[0].seats[0].currency
+        payment.currency = held[0].currency
         payment.dates = amounts if payment.dates else {}
         request = await self._build_checkout_request(record, payment, held[0])
         throttle = self._throttle(record.document.organizer)

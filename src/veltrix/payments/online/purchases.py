@@ -130,7 +130,7 @@ class Purchases:
             if occurrence.is_active
             and occurrence.due_minor > 0
             and occurrence.registration.status is RegistrationStatus.CONFIRMED
-            and occurrence.registration.seats[0].currency == registration.seats[0].currency
+            and occurrence.registration.currency == registration.currency
             and await self._online_sales.accepts_real_payments(occurrence.event)
         ]
         primary = next(

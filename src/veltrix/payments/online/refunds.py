@@ -537,6 +537,7 @@ def _reason_for(registration: Registration) -> RefundReason:
         return RefundReason.TOO_LATE
     # A cancelled ticket has a fee (`kept_minor`, even if 0), or a refund promised until the fee is decided.
     is_cancelled = any(
-        ticket.kept_minor is not UNSET or ticket.promised_minor for ticket in registration.seats
+        ticket.kept_minor is not UNSET or ticket.promised_minor
+        for ticket in registration.priced_units(with_ended=True)
     )
     return RefundReason.GIVEN_BACK if is_cancelled else RefundReason.TOO_MUCH

@@ -293,7 +293,7 @@ class PaymentTakeover:
         # A checkout covers this occurrence, the whole booking, or also the tickets the buyer transferred.
         expected_amounts = amounts_due[0], sum(amounts_due), sum(amounts_due) + transferred_minor
         return (
-            provider_payment.currency == registration.seats[0].currency
+            provider_payment.currency == registration.currency
             and provider_payment.paid_minor in expected_amounts
         )
 
@@ -401,7 +401,7 @@ def _due_minor(occurrence: BookedOccurrence) -> int:
     if registration.status is RegistrationStatus.EXPIRED:
         return max(
             0,
-            sum(ticket.price_minor for ticket in registration.seats if ticket.active) - statement.paid_minor,
+            sum(ticket.price_minor for ticket in registration.priced_units()) - statement.paid_minor,
         )
     return statement.due_minor
 

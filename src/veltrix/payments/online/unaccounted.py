@@ -155,7 +155,7 @@ async def find_payment_record(
 def has_refunded_ticket(event: Event, registration: Registration) -> bool:
     """Whether a refund made at the provider has lowered a valid ticket's price, or left it unpaid."""
     is_valid = registration.status in SEATED and event.status is not EventStatus.CANCELLED
-    is_lowered = is_valid and any(ticket.refunded_minor for ticket in registration.active_tickets())
+    is_lowered = is_valid and any(ticket.refunded_minor for ticket in registration.priced_units())
     return is_lowered or statement_of(event, registration).due_minor > 0
 
 

@@ -218,7 +218,7 @@ class UnaccountedOperations:
             or cached_event.event.organizer != record.document.organizer
         ):
             raise Problem("unknown_registration")
-        if not registration.has_price() or registration.seats[0].currency != record.value.currency:
+        if not registration.has_price() or registration.currency != record.value.currency:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         if (excess_minor := await self._work.excess_minor(record.value, registration)) > body.excess_minor:
             raise invalid_body(FieldFault(EXCESS_FIELD, "wrong_value", {"expected": excess_minor}))

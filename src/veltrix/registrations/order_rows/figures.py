@@ -145,7 +145,7 @@ def _pending_labels(event: Event, registration: Registration) -> Iterator[Label]
 def _ticket_figures(registration: Registration) -> _Figures:
     status, hour = registration.status, registration.decided_ms // HOUR_MS
     figures = defaultdict(int, {f"registrations/{status}": 1, f"hours/{hour}": 1})
-    for ticket in registration.active_tickets() if status in ACTIVE else ():
+    for ticket in registration.places() + registration.donations() if status in ACTIVE else ():
         figures[f"with_ticket/{ticket.category}"] = 1
         if status is RegistrationStatus.ENTERED:
             figures[f"entered/{ticket.category}"] += 1

@@ -36,11 +36,11 @@ _PURPOSE: Final = "search"
 
 def search_text(order: Registration, data: PersonalData | None = None) -> SearchText:
     # A search for a ticket code is rewritten to "#42#". The marks keep it from matching ticket 142.
-    words = [f"#{ticket.number}#" for ticket in order.seats]
+    words = [f"#{number}#" for number in order.item_numbers()]
     if data:
         words += [_words_of(person) for person in (data.person, *data.seats.values()) if person]
     codes = ["", order.id]
-    for reference in map(str.lower, payment_references(order)) if order.seats else ():
+    for reference in map(str.lower, payment_references(order)) if order.item_numbers() else ():
         codes += reference, reference.replace("-", ""), *reference.split("-")
     seats = "".join(
         seat_line(seat) + seat_line(f"{seat.rpartition('/')[0]}/") for seat in order.reserved_seats().values()

@@ -45,5 +45,5 @@ def shared_transfer_view(
     if invoice and not held_until_ms and invoice.due not in (UNSET, day.isoformat()):
         deadline = f"{invoice.due}T23:59"
         in_time = local_day(fmt.now_ms, spec.time_zone) <= date.fromisoformat(str(invoice.due))
-    amount = fmt.money(due_minor, first.seats[0].currency)
+    amount = fmt.money(due_minor, first.currency)
     return describe_transfer(spec, payment_reference(first), amount, deadline if in_time else None, fmt)

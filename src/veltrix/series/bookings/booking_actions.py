@@ -563,8 +563,8 @@ def split_payment(
     The amount is distributed in one or two rounds, each of which fills the registrations in order up to a
     cap. The registration `first` is listed first and gets any remainder.
     """
-    currency = first.seats[0].currency
-    occurrences = [booked for booked in occurrences if booked.registration.seats[0].currency == currency]
+    currency = first.currency
+    occurrences = [booked for booked in occurrences if booked.registration.currency == currency]
     shares = {first.id: 0}
     remaining_minor = abs(amount_minor)
     if amount_minor > 0 and all_cancelled(occurrences):  # a late payment covers the cancellation fees first

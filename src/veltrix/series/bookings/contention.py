@@ -81,7 +81,9 @@ class SeatContention:
             booking = await self._bookings.get(event.organizer, hold.booking or "")
             if booking is not None and booking.value.stage in _PROVISIONAL_STAGES:
                 seats.update(
-                    _seats_by_pool(later_view.event.spec, [ticket.category for ticket in hold.seats])
+                    _seats_by_pool(
+                        later_view.event.spec, [ticket.category for ticket in hold.places(with_ended=True)]
+                    )
                 )
         return seats
 

@@ -372,9 +372,7 @@ def _titles(booked: BookedRegistrations, fmt: Formatter) -> str:
 
 def _seats_and_addons(registration: Registration, spec: EventSpec, fmt: Formatter) -> str:
     addons = (
-        ticket_kind_label(spec, ticket.kind, fmt)
-        for ticket in registration.seats
-        if ticket.addon and ticket.has_place
+        ticket_kind_label(spec, ticket.kind, fmt) for ticket in registration.addons() if ticket.has_place
     )
     seats = ticket_seats_label(spec, registration.reserved_seats().values(), fmt.language)
     return " · ".join(filter(None, (seats, *dict.fromkeys(addons))))
@@ -400,4 +398,4 @@ def _refund_summary(cancelled: Sequence[BookedOccurrence], fmt: Formatter) -> Re
 
 
 def _format_amount(minor: int, booked: BookedRegistrations, fmt: Formatter) -> str:
-    return fmt.money(minor, booked[0][0].seats[0].currency)
+    return fmt.money(minor, booked[0][0].currency)

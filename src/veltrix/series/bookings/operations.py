@@ -494,7 +494,7 @@ class BookingOperations:
                 DateOut(occurrence.event, registration.id, registration.status, link, self._links.page(link))
             )
             amount_minor = amount_minor + registration.total_minor()
-            currency = registration.seats[0].currency
+            currency = registration.currency
         return BookingOut(record.id, record.value.stage, amount_minor, currency, occurrences)
 
 

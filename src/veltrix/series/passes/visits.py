@@ -137,7 +137,7 @@ class VisitStore:
         Before version 12 of the business rules, a ticket lost that reference when it was transferred.
         """
         # A ticket that a pass pays for has no price of its own.
-        if ticket.seats[0].price_minor:
+        if ticket.tickets(with_ended=True)[0].price_minor:
             return False
         while (
             ticket.account
@@ -433,7 +433,7 @@ class PassVisits:
         is_announced = (  # by the mail about the cancelled pass
             visit_pass is not None
             and visit_pass.status is RegistrationStatus.CANCELLED
-            and bool(visit_pass.active_tickets())
+            and bool(visit_pass.tickets())
             and await is_same_person(self._vault, visit_pass, ticket)
         )
         # As in a rebooking, `moved` marks a cancellation that another mail announces.
@@ -613,8 +613,8 @@ def _successor_id(ticket: Registration) -> str | None:
 
     Only tickets without a `visit` reference (see `VisitStore.paid_for`) can have been rebooked.
     """
-    if ticket.seats[0].passed_on is True:
-        return received_id(ticket.id, ticket.seats[0].number)
+    if (first := ticket.tickets(with_ended=True)[0]).passed_on is True:
+        return received_id(ticket.id, first.number)
     return ticket.account.rebooked.to if ticket.account and ticket.account.rebooked else None
 
 
@@ -637,4 +637,4 @@ def _covers(visit_pass: Registration | None, ticket: Registration) -> bool:
 
 
 def _is_checked_in(registration: Registration) -> bool:
-    return any(ticket.checked_in_ms is not None for ticket in registration.active_tickets())
+    return registration.checked_in()

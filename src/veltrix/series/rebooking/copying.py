@@ -40,7 +40,7 @@ class RegistrationCopier:
         assert data.person is not None, "the order of an erased person is not rebooked"
         spec = target.event.spec
         indexes = copied_indexes(old)
-        tickets = [old.seats[index] for index in indexes]
+        tickets = old.tickets_and_donations()
         for file in files_by_id(old, data):
             await self._files.add_use(target.event.organizer, file, command_id)
 
@@ -90,7 +90,7 @@ class RegistrationCopier:
 
 def copied_indexes(registration: Registration) -> list[int]:
     """The indexes in `seats` of the active tickets, without add-ons."""
-    return [index for index, ticket in enumerate(registration.seats) if ticket.active and not ticket.addon]
+    return [index for index, _ in registration.indexed(registration.tickets_and_donations())]
 
 
 def _select(by_ticket: Sequence[T | None], indexes: Sequence[int]) -> list[T | None]:

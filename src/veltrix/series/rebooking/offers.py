@@ -196,7 +196,10 @@ class Rebookings:
         if is_incomplete(registration):
             partition = (await self._event_cache.find(event_id)).partition
             return await self._gateway.has_rules(partition, Fix.SHARED_TRANSFER.since)
-        if all(ticket.passed_on is UNSET and ticket.arranged is UNSET for ticket in registration.seats):
+        if all(
+            ticket.passed_on is UNSET and ticket.arranged is UNSET
+            for ticket in registration.priced_units(with_ended=True)
+        ):
             return True
         return await self._has_journal(event_id)
 
@@ -212,7 +215,7 @@ class Rebookings:
         Staff can, as far as the rules version supports it.
         """
         spec = target.event.spec
-        tickets = registration.active_tickets()
+        tickets = registration.places() + registration.donations()
         now_ms = self._ports.clock.now_ms()
         keeps_prices = await self._has_journal(source.id) and await self._has_journal(target.event.id)
         allows_any_price_step = keeps_prices and await self._gateway.has_rules(
@@ -414,7 +417,7 @@ def _may_rebook(
 ) -> bool:
     """Whether the series allows rebooking and its deadline has not passed. Neither matters if the occurrence
     was cancelled or moved, or for staff. Tickets that were checked in are never rebooked."""
-    if any(ticket.checked_in_ms is not None for ticket in registration.seats):
+    if any(ticket.checked_in_ms is not None for ticket in registration.tickets(with_ended=True)):
         return False
     if event.status is EventStatus.CANCELLED or has_full_refund_offer(event.spec, registration, now_ms):
         return True
@@ -437,7 +440,7 @@ def has_room_for(view: EventView, registration: Registration, now_ms: int, slot_
     `slot_key` selects a different entry time; "" keeps each ticket's current time slot.
     """
     spec = view.event.spec
-    tickets = registration.active_tickets()
+    tickets = registration.places() + registration.donations()
     if (
         view.event.status not in PUBLISHED_STATUSES
         or spec.postponed_ms

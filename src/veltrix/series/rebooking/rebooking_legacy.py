@@ -254,7 +254,7 @@ def _deferred_invoice(command: Register, old: Registration) -> InvoiceWish | Uns
     """Defer the invoice until the payments have been moved. For a bank transfer it would otherwise be issued
     during the hold, and demand the money again."""
     invoice_request = command.invoice
-    has_price = any(ticket.price_minor for ticket in old.active_tickets())
+    has_price = any(ticket.price_minor for ticket in old.priced_units())
     if (
         invoice_request is UNSET
         or invoice_request.receipt

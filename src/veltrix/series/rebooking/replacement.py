@@ -64,7 +64,7 @@ from veltrix.schemas.registration_requests import (
     SeatIn,
 )
 from veltrix.schemas.registration_responses import attendee_out
-from veltrix.series.rebooking.copying import RegistrationCopier, copied_indexes
+from veltrix.series.rebooking.copying import RegistrationCopier
 from veltrix.series.records import SeriesStore
 from veltrix.web.problems import Problem
 
@@ -256,7 +256,12 @@ class Replacements:
                 target, command_id, body, command, person.locale, 1, True
             )
         was_at_door = old.payment and old.payment.method is PaymentMethod.AT_DOOR
-        if was_at_door and old.seats[0].arranged and spec.payment and not command.payment:
+        if (
+            was_at_door
+            and old.priced_units(with_ended=True)[0].arranged
+            and spec.payment
+            and not command.payment
+        ):
             # Keep it a box office sale, which may be paid at the door even if buyers are not offered that.
             command.device = ""
         # The origin (network and mailbox) is what the limits on unpaid tickets are counted by.
@@ -279,7 +284,7 @@ class Replacements:
 def _with_entry_time(registration: Registration, slot: str | msgspec.UnsetType) -> Registration:
     tickets = (
         replace(ticket, slot=slot) if slot and ticket.slot and not ticket.addon else ticket
-        for ticket in registration.seats
+        for ticket in map(registration.item, registration.item_numbers())
     )
     return replace(registration, seats=tuple(tickets))
 
@@ -318,7 +323,7 @@ def payment_method_at(target: EventSpec, registration: Registration, now_ms: int
 def _invoice_body(old: Registration, data: PersonalData, contact: Person, buyer: Buyer) -> RegisterBody:
     """The names for the new invoice that the legacy job requests."""
     tickets = [
-        SeatIn(old.seats[index].category, AttendeeIn((attendee_out(old, index, data) or contact).name))
-        for index in copied_indexes(old)
+        SeatIn(ticket.category, AttendeeIn((attendee_out(old, index, data) or contact).name))
+        for index, ticket in old.indexed(old.tickets_and_donations())
     ]
     return RegisterBody(Contact(contact.name, contact.email), tickets, invoice=buyer)

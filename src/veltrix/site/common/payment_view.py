@@ -180,7 +180,11 @@ def preview_cancellation(
         owed_minor=already_owed.total(),
         lost_discount_minor=sum(
             max(0, new.price_minor - old.price_minor)
-            for old, new in zip(registration.seats, cancelled_registration.seats, strict=True)
+            for old, new in zip(
+                registration.priced_units(with_ended=True),
+                cancelled_registration.priced_units(with_ended=True),
+                strict=True,
+            )
         ),
         offset_minor=offset_minor,
         reassigned_minor=_reassigned_minor(registration, cancelled_registration, before),

@@ -1,7 +1,7 @@
 """Builds the view model of the page behind a registration's secret link, and of its wallet passes.
 
 If Ada registers herself and Ben, she is the contact, and her link shows both tickets and the payment. Ben's
-link shows only his ticket (`only_ticket`). `registration.seats` holds both tickets and add-ons.
+link shows only his ticket (`only_ticket`).
 """
 
 from __future__ import annotations
@@ -314,9 +314,8 @@ class RegistrationViewBuilder:
         status, status_text, lead = self._status()
         tickets = [
             self._ticket_view(index, ticket)
-            for index, ticket in enumerate(registration.seats)
-            if ticket.addon is UNSET
-            and (ticket.number == only_ticket if only_ticket else not ticket.is_of_former_holder)
+            for index, ticket in registration.indexed(registration.tickets_and_donations(with_ended=True))
+            if (ticket.number == only_ticket if only_ticket else not ticket.is_of_former_holder)
         ]
         if only_ticket is not None and status in ACTIVE and not tickets[0].active:
             status, status_text, lead = RegistrationStatus.CANCELLED, self._text["status_returned"], ""
@@ -413,7 +412,7 @@ class RegistrationViewBuilder:
         is_due = payment is not None and bool(payment.due) and (payment.online or not payment.at_door)
         return is_due or any(
             ticket.addon is not UNSET and ticket.addon.status in (AddOnStatus.WAITING, AddOnStatus.HELD)
-            for ticket in registration.active_tickets()
+            for ticket in registration.addons()
         )
 
     def _waitlist_hints(self) -> Iterator[str]:
@@ -464,9 +463,9 @@ class RegistrationViewBuilder:
             account_hint = text["refund_split"].format(accounts=", ".join(self.refund_ibans))
         elif self.refund_ibans:
             account_hint = text["refund_goes"].format(iban=self.refund_ibans[0])
-        elif registration.seats[0].currency == SEPA_CURRENCY:
+        elif registration.currency == SEPA_CURRENCY:
             account_hint = text["refund_asks"]
-        described = describe_cancellation(preview, registration.seats[0].currency, account_hint, self._fmt)
+        described = describe_cancellation(preview, registration.currency, account_hint, self._fmt)
         return described if self._has_payments else described._replace(headline=text["nothing_paid_yet"])
 
     def _missing_files(self) -> list[str]:
@@ -504,9 +503,9 @@ class RegistrationViewBuilder:
                     yield PermissionView(key, label, person.answers.get(key) is True)
                 continue
             answers_by_index = dict(enumerate(person.seat_answers))
-            for index, ticket in enumerate(registration.seats):
+            for index, ticket in registration.indexed(registration.tickets()):
                 # A ticket with its own encrypted data (`box`) has an attendee who answers for it.
-                if ticket.active and ticket.admits and ticket.box is None:
+                if ticket.box is None:
                     allowed = (answers_by_index.get(index) or {}).get(key) is True
                     position = registration.place_of(ticket.number)
                     yield PermissionView(key, label, allowed, ticket.number, position)
@@ -551,7 +550,7 @@ class RegistrationViewBuilder:
             lead = "lead_party_waitlisted" if len(registration.tickets()) > 1 else single_key
             return status, heading, text[lead].format(count=(self._waitlist_ahead or 0) + 1)
         if status is RegistrationStatus.CANCELLED and all(
-            ticket.passed_on is not UNSET for ticket in registration.seats
+            ticket.passed_on is not UNSET for ticket in registration.priced_units(with_ended=True)
         ):
             return status, text["status_passed_on"], ""
         lead = text["lead_expired"] if status is RegistrationStatus.EXPIRED else ""
@@ -599,7 +598,7 @@ class RegistrationViewBuilder:
         registration, event = self._registration, self._event
         addons = [
             other
-            for other in registration.seats
+            for other in registration.addons(with_ended=True)
             if other.addon is not UNSET
             and other.addon.ticket == ticket.number
             and not other.is_of_former_holder

@@ -256,7 +256,7 @@ def without_reservation(view: EventView, order: Registration | None) -> EventVie
     if order is None or not is_reservation(order) or view.waiting:
         return view
     ticket_types = (
-        view.event.spec.ticket_type(ticket.category) for ticket in order.active_tickets() if ticket.has_place
+        view.event.spec.ticket_type(ticket.category) for ticket in order.places() if ticket.has_place
     )
     reserved = Counter(
         pool for ticket_type in ticket_types if ticket_type is not None for pool in ticket_type.pools
@@ -269,7 +269,7 @@ def without_reservation(view: EventView, order: Registration | None) -> EventVie
         for pool in view.pools
         for taken in (pool.taken - reserved[pool.key],)
     )
-    own_slots = Counter(ticket.slot for ticket in order.seats if ticket.slot and ticket.has_place)
+    own_slots = Counter(ticket.slot for ticket in order.places() if ticket.slot and ticket.has_place)
     return replace(view, pools=pools, slots_taken=Counter(view.slots_taken) - own_slots)
 
 

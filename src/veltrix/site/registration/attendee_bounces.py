@@ -53,7 +53,9 @@ class BouncedAttendeesSection:
         guest_numbers = {
             ticket.number for ticket in registration.tickets() if ticket.active and ticket.box is not None
         }
-        guest_numbers -= {ticket.number for ticket in registration.seats if ticket.is_transferred}
+        guest_numbers -= {
+            ticket.number for ticket in registration.guests(with_ended=True) if ticket.is_transferred
+        }
         if not guest_numbers or access.seat is not None or not can_change(registration, event):
             return []
         (personal_data,) = await decrypt_registrations(self._vault, [registration])

@@ -110,9 +110,7 @@ class DoorPayPages:
             title=event.spec.title.best(language),
             here=_page_path(request),
             key=self._pages.new_idempotency_key(),
-            due=self._pages.formatter(request).money(due_minor, registration.seats[0].currency)
-            if due_minor
-            else "",
+            due=self._pages.formatter(request).money(due_minor, registration.currency) if due_minor else "",
             valid=registration.status is RegistrationStatus.CONFIRMED,
             online=can_pay_online,
             problem=None if problem is None else problem.body(language, request.trace_id),

@@ -151,7 +151,7 @@ class EditRegistrationPages:
         if access.seat is not None:
             return {"name": person.name, **answers_to_fields("s0.q.", person.answers, form)}
         fields = {"name": person.name, **answers_to_fields("q.", person.answers, form)}
-        numbers = [ticket.number for ticket in access.registration.seats]
+        numbers = access.registration.item_numbers()
         # The form numbers only the editable tickets, whereas the stored lists cover all tickets.
         for form_index, editable in enumerate(_editable_tickets(access)):
             stored_index = numbers.index(editable.number)

@@ -265,9 +265,7 @@ class OrderPageBuilder:
 
     def _is_implied(self, ticket: TicketView) -> bool:
         """Whether the line of a group's first ticket says everything about this further member."""
-        part_of = next(
-            item.part_of for item in self._access.registration.seats if item.number == ticket.number
-        )
+        part_of = self._access.registration.item(ticket.number).part_of
         return not (ticket.attendee or ticket.addon_titles) and any(
             first.number == part_of and first.state == ticket.state and not first.ticket
             for first in self._tickets
@@ -400,7 +398,7 @@ class OrderPageBuilder:
         if first.group_size <= 1:
             return first.included
         order = self._access.registration
-        seats = (order.seat_of(item) for item in order.seats if first.number in (item.number, item.part_of))
+        seats = (order.seat_of(item) for item in order.group_of(order.item(first.number)))
         label = ticket_seats_label(self._event.spec, filter(None, seats), self._fmt.language)
         return _joined(first.title, label, *first.addon_titles)
 

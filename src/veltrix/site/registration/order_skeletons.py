@@ -123,8 +123,8 @@ class OrderSkeletons:
         order = access.registration
         shape = self._shape(access, builder, other_inputs)
         placeholders.known[access.link] = placeholders.name("link", access.link)
-        for index, ticket in enumerate(order.seats):
-            placeholders.known[ticket.number] = placeholders.name(f"number{index}", ticket.number)
+        for index, number in enumerate(order.item_numbers()):
+            placeholders.known[number] = placeholders.name(f"number{index}", number)
         cached = self._by_shape.get(shape)
         now_s = now_ms // SECOND_MS
         if cached is not None and cached.is_proven and cached.built_at_s == now_s:
@@ -189,7 +189,7 @@ class OrderSkeletons:
         assert person is not None, "the order has a shape"
         placeholders.named.update(name=person.name, email=person.email, lead=view.lead and builder.lead())
         views_by_placeholder = {str(item.number): item for item in view.seats}
-        for index, item in enumerate(order.seats):
+        for index, item in order.indexed(order.tickets_and_donations(with_ended=True)):
             if ticket_view := views_by_placeholder.get(placeholders.known[item.number]):
                 # Only a valid ticket has a code (`ticket`).
                 identity = builder.ticket_identity(index, item, is_valid=bool(ticket_view.ticket))
@@ -214,7 +214,7 @@ def _with_placeholders(
     Texts are replaced before `build_model`, which combines them, and ticket numbers after it.
     """
     payment = view.payment
-    indexes = {ticket.number: index for index, ticket in enumerate(order.seats)}
+    indexes = {number: index for index, number in enumerate(order.item_numbers())}
     if payment and payment.transfer:
         payment = payment._replace(transfer=_transfer_with_placeholders(payment.transfer, placeholders))
     ticket_views = [
@@ -245,14 +245,14 @@ def _transfer_with_placeholders(transfer: BankTransferView, placeholders: Placeh
 
 def _order_shape(order: Registration, event: Event) -> object:
     """Return the order without personal fields. Tickets 41 and 42 (in `seats`) become tickets 0 and 1."""
-    first_number = order.seats[0].number
+    numbers = order.item_numbers()
     account = order.account
     return (
         _order_key(order),
-        [_ticket_shape(ticket, first_number) for ticket in order.seats],
+        [_ticket_shape(order.item(number), numbers[0]) for number in numbers],
         _round_to_minute(order.decided_ms, event),
         _round_to_minute(order.changed_ms, event),
-        None if account is UNSET else _account_shape(account, first_number, event),
+        None if account is UNSET else _account_shape(account, numbers[0], event),
         None if order.origin is UNSET else _origin_key(order.origin),
     )
 

@@ -32,6 +32,7 @@ from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import addons_without_slot, as_scheduled, party_schedule
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.formatting.venues import join_url_for
 from veltrix.invitations.added_tickets import AddedTickets
@@ -548,9 +549,7 @@ class RegistrationPages:
         action = query.get("done", "")
         number = query.get("seat", "")
         status = registration.status
-        ticket = next(
-            (candidate for candidate in registration.seats if str(candidate.number) == number), None
-        )
+        ticket = registration.find_item(whole_number(number))
         if action == "cancel" and status is not RegistrationStatus.CANCELLED:
             if ticket is None or ticket.active or ticket.number == access.seat:  # shown in the heading
                 return ""

@@ -74,7 +74,7 @@ class SeatChoicePages:
                 title=ticket_kind_label(spec, ticket.kind, fmt),
                 spot=chosen[ticket.number],
             )
-            for ticket in order.seats
+            for ticket in order.tickets(with_ended=True)
             if ticket.number in chosen
         ]
         response = pages.page(

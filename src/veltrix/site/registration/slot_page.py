@@ -4,7 +4,7 @@ A slot is a bookable time within an event. For example, ticket 7 has entry at 10
 workshop at 14:00. The dialog's query string says what to do: `seat=7` changes the entry time, `seat=8`
 changes the workshop, and `add=7` adds another timed add-on to the ticket.
 
-An `item` is a ticket or an add-on. `order.seats` holds both, and `category` is the key of an item's type.
+An `item` is a ticket or an add-on. `category` is the key of an item's type.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ def order_schedule(
         order, event
     ):
         return []
-    items_by_number = {ticket.number: ticket for ticket in order.seats}
+    items_by_number = {ticket.number: ticket for ticket in order.places(with_ended=True)}
     may_change = access.seat is None  # a link to a single ticket cannot change the order
 
     def line(item: Ticket, state: str = "") -> ScheduleLine:

@@ -193,9 +193,7 @@ class TicketTransferPages:
         `ticket` is the ticket as it was before. It is now marked `passed_on` if it has moved to its own
         registration.
         """
-        transferred = next(
-            candidate for candidate in updated_registration.seats if candidate.number == ticket.number
-        )
+        transferred = updated_registration.item(ticket.number)
         return await self._offers.new_holder_link(
             updated_registration, ticket, split=transferred.passed_on is not UNSET
         )
@@ -217,11 +215,11 @@ class TicketTransferPages:
         ):
             return None
         before_transfer = prior_decision[1].fact.previous
-        ticket = next((candidate for candidate in registration.seats if candidate.number == offer.seat), None)
+        ticket = registration.find_item(offer.seat)
         if ticket is None:
             return None
         if before_transfer is not None:
-            ticket = next(candidate for candidate in before_transfer.seats if candidate.number == offer.seat)
+            ticket = before_transfer.item(offer.seat)
         return f"/r/{await self._new_link(prior_decision[1].fact.registration or registration, ticket)}"
 
     async def _render_offer(

@@ -159,7 +159,7 @@ class BookingSection:
             self._occurrence_link(other, language) for other in others if other.registration.status in ACTIVE
         ]
         total, due, refund, fee = await self._format_amounts(
-            booking, cancellable, registration.seats[0].currency, language, now_ms
+            booking, cancellable, registration.currency, language, now_ms
         )
         is_course = len(active) > 1 and not await self._series_reader.is_sold_individually(
             access.cached_event.event
@@ -277,7 +277,7 @@ class BookingSection:
         ]
         count = len({occurrence.event.id for occurrence in (*payable, *others)})
         due = self._fmt(language).money(
-            total_amount_due(payable) + sum(transferred_due.values()), registration.seats[0].currency
+            total_amount_due(payable) + sum(transferred_due.values()), registration.currency
         )
         words = texts(language, "pages")
         return str(words["several_pay_now" if count > 1 else "pay_now"].format(amount=due, count=count))
@@ -295,5 +295,5 @@ def _ticket_start(occurrence: BookedOccurrence, fmt: Formatter) -> str:
 
 def _bank_transfer(booking: OrderOccurrences, fmt: Formatter) -> BankTransferView | None:
     transfer = shared_transfer_view(booking.held, booking.due_minor, fmt)
-    currency = booking.held[0].registration.seats[0].currency
+    currency = booking.held[0].registration.currency
     return transfer and with_transfer_code(transfer, booking.due_minor, currency)

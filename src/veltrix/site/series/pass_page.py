@@ -283,7 +283,7 @@ class PassSections:
         spec = (await self._event_cache.find(record.value.date)).event.spec
         registration = await self._passes.visits.holder_ticket(record.value, visit_pass)
         link = "" if registration is None else self._signer.link(registration.id, registration.holder)
-        entry_slot = find_slot(spec, registration.seats[0].slot) if registration else None
+        entry_slot = find_slot(spec, registration.tickets(with_ended=True)[0].slot) if registration else None
         return BookedVisit(
             fmt.when(entry_slot.starts_ms if entry_slot else spec.starts_ms(), spec.time_zone), link
         )

@@ -99,7 +99,7 @@ class RebookingSections:
         if alternatives and is_dialog:
             choice = await date_choice(self._rebookings, request, access, alternatives[0], fmt)
         due_minor = due_again_minor(event, access.registration)  # refunded money must be paid again
-        due = fmt.money(due_minor, access.registration.seats[0].currency) if due_minor else ""
+        due = fmt.money(due_minor, access.registration.currency) if due_minor else ""
         refunds_from_ms = await self._rebookings.replacements.refunds_from_ms(
             access.registration, access.cached_event.event
         )
@@ -147,7 +147,7 @@ class RebookingSections:
         """The formatted refund that can be claimed for a cancelled occurrence; empty if there is none."""
         refund_minor = await self.claimable_refund_minor(access)
         return (
-            self._pages.formatter(request).money(refund_minor, access.registration.seats[0].currency)
+            self._pages.formatter(request).money(refund_minor, access.registration.currency)
             if refund_minor
             else ""
         )

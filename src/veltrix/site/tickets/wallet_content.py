@@ -40,9 +40,7 @@ def pass_content(
     content = WalletPassContent(
         registration=registration.id,
         ticket_number=ticket.number,
-        holder=next(
-            candidate.holder for candidate in registration.seats if candidate.number == ticket.number
-        ),
+        holder=registration.item(ticket.number).holder,
         event=event.id,
         title=sanitize_multiline(spec.title.best(language)),
         organizer=sanitize_multiline(branding.name) or event.organizer,

@@ -50,12 +50,12 @@ def _wallet_pass_serials(event_data: SubjectEventData) -> set[WalletPassSerial]:
     as_contact = {
         WalletPassSerial(version.id, ticket.number, ticket.holder)
         for version in versions
-        for ticket in version.seats
+        for ticket in version.tickets(with_ended=True)
         if ticket.box is None
     }
     return as_contact | {
         WalletPassSerial(registration.id, ticket.number, ticket.holder)
         for registration in (*versions, *event_data.guest_registrations)
-        for ticket in registration.seats
+        for ticket in registration.guests(with_ended=True)
         if ticket.person == event_data.person
     }

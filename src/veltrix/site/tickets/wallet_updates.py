@@ -150,9 +150,7 @@ class WalletUpdates:
         """The current content of a wallet pass. It is void if the ticket is invalid or was transferred; None
         if there is no such registration or ticket."""
         registration = await self._ports.queries.registration(serial.registration)
-        if registration is None or serial.ticket_number not in [
-            candidate.number for candidate in registration.seats
-        ]:
+        if registration is None or serial.ticket_number not in registration.item_numbers():
             return None
         event = (await self._event_cache.latest(registration.event)).event
         (personal_data,) = await decrypt_registrations(self._ports.vault, [registration])
