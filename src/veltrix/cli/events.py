@@ -59,7 +59,7 @@ def _event_json(view: EventView) -> dict[str, Any]:
         "id": event.id,
         "slug": event.spec.slug,
         "title": event.spec.title.best("en"),
-        "starts_at": format_iso_local(event.spec.starts_ms(), event.spec.time_zone),
+        "starts_at": format_iso_local(event.spec.planned_start_ms(), event.spec.time_zone),
         "status": event.status.value,
         "taken": sum(pool.taken for pool in view.pools),
         "capacity": sum(pool.capacity for pool in view.pools),
@@ -79,4 +79,6 @@ def _events(config: Config, organizer: str | None) -> list[EventView]:
                 views += [view async for view in all_events(queries, name)]
         return views
 
-    return sorted(asyncio.run(read()), key=lambda view: (view.event.organizer, view.event.spec.starts_ms()))
+    return sorted(
+        asyncio.run(read()), key=lambda view: (view.event.organizer, view.event.spec.planned_start_ms())
+    )

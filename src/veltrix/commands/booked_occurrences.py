@@ -187,7 +187,7 @@ class BookingLookup:
             if await is_same_person(self._ports.vault, registration, current)
         }
         occurrences[registration.id] = own_occurrence_only[0]
-        return sorted(occurrences.values(), key=lambda occurrence: occurrence.event.spec.starts_ms())
+        return sorted(occurrences.values(), key=lambda occurrence: occurrence.event.spec.planned_start_ms())
 
     async def order_occurrences(self, registration: Registration, order: str = "") -> OrderOccurrences:
         """Return the occurrences charged to the order with the id `order`, by default the current
@@ -217,7 +217,7 @@ class BookingLookup:
             )
         ]
         return OrderOccurrences(
-            order, held, sorted(transferred, key=lambda other: other.event.spec.starts_ms())
+            order, held, sorted(transferred, key=lambda other: other.event.spec.planned_start_ms())
         )
 
     async def _related_registrations(self, registration: Registration) -> list[Registration]:

@@ -525,6 +525,7 @@ REFUND_STEPS_MAX: Final = 5
 RESCHEDULE_AFTER_END_MS: Final = 14 * 86_400_000
 RESCHEDULE_UNATTENDED_MS: Final = 90 * 86_400_000  # the same if nobody was checked in
 POSTPONED_RETENTION_MS: Final = 3 * 365 * 86_400_000  # how long helpers' links and wallet passes await a date
+POSTPONED_REVIEW_MS: Final = 30 * 86_400_000  # how often retention looks for a new date or a cancellation
 POSTPONED_HOLD_MS: Final = 30 * 86_400_000  # replaces the start as a payment deadline
 OUTDATED_TRANSLATIONS_SHOWN: Final = 50  # for each event and language
 ORDER_PAGE_DATES_SEARCHED: Final = 60  # for room; the dialog for another date searches all

@@ -496,7 +496,7 @@ def expires_ms(fact: Fact) -> int | None:
         return None
     spec = fact.event_after.spec
     day = spec.day(fact.reason)
-    return spec.starts_ms() if day is None else day.starts_ms(spec.time_zone)
+    return spec.planned_start_ms() if day is None else day.planned_start_ms(spec.time_zone)
 
 
 def delays_payment_request(fact: Fact) -> bool:

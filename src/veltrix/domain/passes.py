@@ -197,7 +197,7 @@ def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
         else registration.payment.promised
     )
     deadlines = {
-        spec.starts_ms(),
+        spec.planned_start_ms(),
         *(step.until_ms for step in (*current_refund_terms(spec), *purchase_terms)),
     }
     if spec.full_refund is not None:

@@ -11,6 +11,7 @@ from typing import Final
 
 from veltrix.domain.events.event import EventSpec, TicketType
 from veltrix.domain.events.programme import split_ticket_kind_key
+from veltrix.domain.events.times import is_reached, known_or
 from veltrix.domain.slots.schedule import ticket_type_days
 from veltrix.domain.slots.timetable import Slot, find_slot
 
@@ -116,16 +117,16 @@ def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_d
     """
     ticket_type_key, slot_key = split_ticket_kind_key(kind)
     slot = find_slot(spec, slot_key)
-    if slot and (slot.is_closed or not (all_day or spec.postponed_ms)):
+    if slot and (slot.is_closed or not all_day):
         return slot_offered_until_ms(slot, channel)
     slot_day = spec.day(slot.row.day) if slot else None
     days = [slot_day] if slot_day else ticket_type_days(spec, spec.ticket_type(ticket_type_key))
     if days is None or (not days and channel is not SalesChannel.CHECKOUT):
         return UNLIMITED_MS  # staff may issue tickets valid only for a separate check-in list
-    ends_ms = [day.ends_ms(spec.time_zone) for day in days if not day.cancelled]
+    ends_ms = [known_or(spec.ends_ms(day), UNLIMITED_MS) for day in days if not day.cancelled]
     if not ends_ms:
         return CANCELLED_MS
-    if Policy.PAST_PERIOD in OVERRIDES[channel] or spec.postponed_ms or max(ends_ms) >= spec.ends_ms():
+    if Policy.PAST_PERIOD in OVERRIDES[channel] or is_reached(spec.ends_ms(), max(ends_ms)):
         return UNLIMITED_MS
     return max(ends_ms)
 
@@ -134,5 +135,5 @@ def slot_offered_until_ms(slot: Slot, channel: SalesChannel) -> int:
     if slot.is_closed:
         return CANCELLED_MS
     if Policy.BEGUN_SLOT not in OVERRIDES[channel]:
-        return slot.starts_ms
-    return UNLIMITED_MS if Policy.PAST_PERIOD in OVERRIDES[channel] else slot.ends_ms
+        return known_or(slot.starts_ms, UNLIMITED_MS)
+    return UNLIMITED_MS if Policy.PAST_PERIOD in OVERRIDES[channel] else known_or(slot.ends_ms, UNLIMITED_MS)

@@ -31,7 +31,7 @@ from veltrix.domain.slots.timetable import is_night, item_date, item_period, ite
 def has_just_ended(event: Event, now_ms: int, *, is_unattended: bool) -> bool:
     """Whether an event has ended, but can still be rescheduled or cancelled."""
     period_ms = limits.RESCHEDULE_UNATTENDED_MS if is_unattended else limits.RESCHEDULE_AFTER_END_MS
-    return event.status is EventStatus.ENDED and now_ms < event.spec.ends_ms() + period_ms
+    return event.status is EventStatus.ENDED and now_ms < event.spec.planned_end_ms() + period_ms
 
 
 def time_between(old_local: str, new_local: str) -> timedelta:
@@ -136,7 +136,7 @@ class _WindowShift:
     def apply(self) -> EventSpec:
         spec, draw = self._spec, self._spec.draw
         if draw and (
-            self._now_ms is None or draw.closes_ms >= spec.starts_ms()
+            self._now_ms is None or draw.closes_ms >= spec.planned_start_ms()
         ):  # entrants were told the time
             draw = replace(draw, closes_ms=self._shifted_ms(draw.closes_ms))
         return replace(
@@ -171,7 +171,7 @@ class _WindowShift:
         if window.closes_ms is None or window.closes_ms in self._kept_ms:
             return Window(opens_ms, window.closes_ms)
         if closes_ms <= (self._now_ms or 0) or (self._kept_ms and closes_ms <= self._first_sale_ms(window)):
-            closes_ms = min(window.closes_ms, self._spec.starts_ms())
+            closes_ms = min(window.closes_ms, self._spec.planned_start_ms())
         return window if self._kept_ms and closes_ms <= (opens_ms or 0) else Window(opens_ms, closes_ms)
 
     def _first_sale_ms(self, window: Window) -> int:
@@ -233,7 +233,7 @@ def _slots_outside(spec: EventSpec, day_key: str | None) -> set[str]:
     return {
         slot.key
         for slot in outer_slots(spec, day_key)
-        if slot.starts_ms < period.starts_ms() or slot.ends_ms > period.ends_ms()
+        if slot.planned_start_ms < period.planned_start_ms() or slot.planned_end_ms > period.planned_end_ms()
     }
 
 

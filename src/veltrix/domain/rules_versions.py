@@ -47,7 +47,16 @@ from veltrix.domain.commands import (
     SettleAccount,
 )
 from veltrix.domain.draws.model import Draw
-from veltrix.domain.events.event import SETTINGS, Discount, EventSpec, Question, QuestionKind, TicketType
+from veltrix.domain.events.event import (
+    SETTINGS,
+    Day,
+    Discount,
+    EventSpec,
+    FullRefund,
+    Question,
+    QuestionKind,
+    TicketType,
+)
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import BASE_RULES
 
@@ -137,7 +146,9 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     ChangeEvent: {"note": 12, "silent": 12, "rescheduling": 13, "keep_sold_vat": 14},
     Draw: {"proves_winners": 12, "publishes_removals": 13},
     EventSpec: {name: setting.since for name, setting in SETTINGS.items() if setting.since > BASE_RULES}
-    | {"quantity_discounts": 12, "hall": 12, "postponed_ms": 14, "refund_cutoffs": 14},
+    | {"quantity_discounts": 12, "hall": 12, "postponed_ms": 14, "refund_cutoffs": 14, "abandoned": 15},
+    Day: {"took_place": 15},
+    FullRefund: {"firm_until_ms": 15},
     Question: dict.fromkeys(
         ("help", "only_if", "minimum", "maximum", "min_age", "max_age", "allow_later"), 12
     )
@@ -192,6 +203,9 @@ class Fix(Enum):
     REFUNDS_STAY_LAPSED = 14, "lapsed refunds that stay lapsed when an event moves"
     MESSAGES_FOLLOW_EVENT = 14, "scheduled messages that move with their event"
     OCCURRENCE_SPANS_SLOTS = 14, "dates of a series that start with their first slot"
+    UNKNOWN_TIMES = 15, "postponed events whose old date counts for nothing, and courses that pause"
+    TICKET_REFUND_RIGHTS = 15, "the published refund terms for tickets that are granted after a move"
+    OFFER_ENDS_AT_START = 15, "automatic refund offers that end at the event's new start"
     VAT_KEEPS_SPLIT = 15, "VAT corrections that keep the split of earlier sales"
 
     def __init__(self, since: int, summary: str) -> None:

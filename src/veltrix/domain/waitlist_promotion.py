@@ -20,7 +20,8 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import EventStatus, WaitlistMode
+from veltrix.domain.events.event import EventSpec, EventStatus, WaitlistMode
+from veltrix.domain.events.times import is_reached, known_or
 from veltrix.domain.facts import Fact, FactKind, Skipped
 from veltrix.domain.money.transfer_calendar import transfer_due_ms
 from veltrix.domain.money.unpaid import is_provisional
@@ -240,7 +241,13 @@ def _is_paid_later(ticket: Ticket) -> bool:
 
 
 def promotions(
-    event: EventState, now_ms: int, most: int, *, offering: bool, readmit: _Readmit | None = None
+    event: EventState,
+    now_ms: int,
+    most: int,
+    *,
+    offering: bool,
+    readmit: _Readmit | None = None,
+    as_planned: bool = False,
 ) -> list[Fact]:
     """Return the facts that promote up to `most` parties and add-ons, in order of arrival.
 
@@ -249,10 +256,7 @@ def promotions(
     the waitlist is no way to jump the queue. With `readmit`, a party's add-ons are promoted together with it.
     More promotions may be due once the caller has applied the facts.
     """
-    if not event.waiting.parties or not _may_promote(event, now_ms):
-        return []
-    fitting = _fitting_needs(event, now_ms)
-    if not fitting:
+    if not (fitting := _fitting_needs(event, now_ms, as_planned=as_planned)):
         return []
     forbids_overtaking = not offering and _is_strict(event)
     free = event.free_seats()
@@ -279,8 +283,7 @@ def promotions(
         skipped = _describe_skipped(_parties_ahead(heads, need, arrival, free), free)
         take_seats(free, need)
         free.update((pool, 0) for pool, _ in need if pool in event.exclusive_slots)
-        next_head = next(queues[need], None)
-        if next_head is None:
+        if (next_head := next(queues[need], None)) is None:
             del heads[need]
         else:
             heads[need] = next_head
@@ -327,19 +330,23 @@ def _with_available_addons(
         yield ticket
 
 
-def _fitting_needs(event: EventState, now_ms: int) -> list[PoolDemand]:
+def _fitting_needs(event: EventState, now_ms: int, *, as_planned: bool) -> list[PoolDemand]:
+    """With `as_planned`, the slots of a postponed event begin at their old times, as under earlier rules."""
+    if not event.waiting.parties or not _may_promote(event, now_ms):
+        return []
     fitting = [need for need, _ in event.waiting.lines() if _fits(event, need)]
     if (draw := event.event.draw) is not None:
         fitting = [need for need in fitting if not draw.reserves(need)]
     if event.has_slots:
-        fitting = [need for need in fitting if not _has_begun(event, need, now_ms)]
+        spec = event.event.spec.as_planned() if as_planned else event.event.spec
+        fitting = [need for need in fitting if not _has_begun(spec, need, now_ms)]
     return fitting
 
 
-def _has_begun(event: EventState, need: PoolDemand, now_ms: int) -> bool:
+def _has_begun(spec: EventSpec, need: PoolDemand, now_ms: int) -> bool:
     """Whether the need includes a time slot that has begun. Each slot is a pool with the slot's key."""
-    slots = (find_slot(event.event.spec, pool) for pool, _ in need)
-    return any(slot.starts_ms <= now_ms for slot in slots if slot)
+    slots = (find_slot(spec, pool) for pool, _ in need)
+    return any(is_reached(slot.starts_ms, now_ms) for slot in slots if slot)
 
 
 def _may_promote(event: EventState, now_ms: int) -> bool:
@@ -386,8 +393,8 @@ def _days_to_pay(event: EventState, registration: Registration) -> int | None:
 def _pay_until_ms(event: EventState, now_ms: int, days: int) -> int:
     """Return the payment deadline, which is no later than the start of an upcoming event."""
     until_ms = now_ms + days * limits.PAYMENT_DAY_S * 1000
-    starts_ms = event.event.spec.starts_ms()
-    return min(until_ms, starts_ms) if now_ms < starts_ms and not event.event.spec.postponed_ms else until_ms
+    starts_ms = known_or(event.event.spec.starts_ms(), until_ms)
+    return min(until_ms, starts_ms) if now_ms < starts_ms else until_ms
 
 
 def _with_promoted_addon(

@@ -25,7 +25,7 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import Event
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import KEY
 from veltrix.domain.slots.spanning import extended_to_last_slot
@@ -300,7 +300,7 @@ class DoorAccess:
         # A link for a series lasts until the last occurrence ends, which is assumed to be as long as this
         # one.
         to_last_occurrence_ms = (
-            instant_ms(occurrences[-1].starts, event.spec.time_zone) - event.spec.starts_ms()
+            instant_ms(occurrences[-1].starts, event.spec.time_zone) - event.spec.planned_start_ms()
             if occurrences
             else 0
         )
@@ -308,7 +308,7 @@ class DoorAccess:
             body,
             cached_event,
             now_ms,
-            extended_to_last_slot(event.spec).ends_ms() + max(to_last_occurrence_ms, 0),
+            _needed_until_ms(event.spec) + max(to_last_occurrence_ms, 0),
         )
         existing = await self._unexpired_links(
             await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
@@ -414,11 +414,11 @@ class DoorAccess:
         """
         spec = extended_to_last_slot(event.spec)
         ends_ms = [
-            instant_ms(occurrence.starts, spec.time_zone) + spec.ends_ms() - spec.starts_ms()
+            instant_ms(occurrence.starts, spec.time_zone) + spec.planned_end_ms() - spec.planned_start_ms()
             for occurrence in await self.dates_of(event.organizer, link.value.series)
             if instant_ms(occurrence.at, spec.time_zone) < link.value.until_ms
         ]
-        return max(link.document.created_ms, spec.ends_ms(), *ends_ms) + _VALID_AFTER_EVENT_MS
+        return max(link.document.created_ms, _needed_until_ms(spec), *ends_ms) + _VALID_AFTER_EVENT_MS
 
     async def _refresh_device_expiry(self, device: Record[DoorDevice]) -> None:
         """Update the device's expiry, in memory only, to the current expiry of its link."""
@@ -620,11 +620,21 @@ class DoorAccess:
         return base64.urlsafe_b64encode(self._ports.entropy.token(_SECRET_BYTES)).decode()
 
 
+def _needed_until_ms(spec: EventSpec) -> int:
+    """Return the end of the helpers' work. The wait for a new date is limited."""
+    if spec.postponed_ms:
+        return spec.postponed_ms + limits.POSTPONED_RETENTION_MS
+    return extended_to_last_slot(spec).effective_end_ms()
+
+
 def _follows_event(link: DoorLink, event: Event) -> bool:
     """Whether the link's expiry moves with its event. Older links do so if they have the default expiry."""
     if link.follows_event is None:
         # `extended_from_ms` is the event's end before it was extended to cover later time slots.
-        return link.until_ms - _VALID_AFTER_EVENT_MS in (event.spec.ends_ms(), event.moves.extended_from_ms)
+        return link.until_ms - _VALID_AFTER_EVENT_MS in (
+            event.spec.planned_end_ms(),
+            event.moves.extended_from_ms,
+        )
     return link.follows_event
 
 

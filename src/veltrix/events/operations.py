@@ -606,7 +606,7 @@ class EventOperations:
         if spec.slot_rows and await self._submitter.gateway.has_rules(view.partition, Fix.RESCHEDULING.since):
             adjusted = with_slots_shifted(old_spec, with_stable_slot_numbers(old_spec, spec))
             spec = spec if check_spec(adjusted) else adjusted
-        if (ends_ms := extended_to_last_slot(spec).ends_ms()) != old_spec.ends_ms():
+        if (ends_ms := extended_to_last_slot(spec).planned_end_ms()) != old_spec.planned_end_ms():
             await self._helper_links.extend_link_retention(view.event, ends_ms)
         return spec
 
@@ -617,7 +617,9 @@ class EventOperations:
             return spec
         now_ms = self._clock.now_ms()
         until_ms = full_refund_until_ms(spec, now_ms)
-        start_or_venue_changed = spec.starts_ms() != old_spec.starts_ms() or spec.venue != old_spec.venue
+        start_or_venue_changed = (
+            spec.planned_start_ms() != old_spec.planned_start_ms() or spec.venue != old_spec.venue
+        )
         if not start_or_venue_changed or until_ms <= now_ms:
             return spec
         if not await self._has_registrations(event):

@@ -59,7 +59,7 @@ def change_text(
         notes.append(change.note)
         if spec.postponed_ms and not is_place:
             headlines.append(postponed_text(fmt.language))
-            previous.append(event_time(spec, fmt))
+            previous.append(event_time(spec.remainder().as_planned(), fmt))
         elif old != new:
             headlines.append(words[change.aspect.value].format(new=new) if new else words["no_place"])
             previous.append(old)
@@ -119,6 +119,7 @@ def _times(change: Change, spec: EventSpec, fmt: Formatter) -> tuple[str, str]:
         if day not in spec.coming_days(fmt.now_ms):
             return "", ""
         spec = spec.on_day(day)
+    spec = spec.remainder()
     before = replace(
         spec, time_zone=change.time_zone, starts_local=change.starts_local, ends_local=change.ends_local
     )

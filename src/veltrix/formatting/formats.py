@@ -222,10 +222,22 @@ def format_iban(iban: str) -> str:
 
 def format_event_time(spec: EventSpec, language: str) -> str:
     """Start and end, in the event's time zone."""
+    span = format_event_span(spec, language)
+    zone = zone_label(spec.planned_start_ms(), spec.planned_end_ms(), spec.time_zone)
+    return f"{span} ({zone})" if spec.has_date() else span
+
+
+def format_event_span(spec: EventSpec, language: str) -> str:
+    """Start and end without the zone, or what takes their place after a postponement."""
     if spec.postponed_ms:
         return postponed_text(language)
-    times = spec.starts_ms(), spec.ends_ms(), spec.time_zone
-    return f"{format_time_span(*times, language)} ({zone_label(*times)})"
+    span = format_time_span(spec.planned_start_ms(), spec.planned_end_ms(), spec.time_zone, language)
+    return span if spec.has_date() else abandoned_text(span, language)
+
+
+def abandoned_text(time: str, language: str) -> str:
+    """Mark a formatted time as the old one."""
+    return str(texts(language, "formats")["abandoned"].format(time=time))
 
 
 def postponed_text(language: str) -> str:

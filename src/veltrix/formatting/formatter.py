@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Any, Final, Literal
 from zoneinfo import ZoneInfo
 
+from veltrix.domain.events.times import UnknownTime
 from veltrix.formatting import formats, locales
 from veltrix.formatting.formats import list_separator
 from veltrix.texts import texts
@@ -58,9 +59,16 @@ class Formatter:
         return locales.format_count(number, self.language)
 
     def day(
-        self, at: Instant | date, zone: str = "UTC", *, weekday: bool = False, short: bool = False
+        self,
+        at: Instant | date | UnknownTime,
+        zone: str = "UTC",
+        *,
+        weekday: bool = False,
+        short: bool = False,
     ) -> str:
         """Format a day as `20 May`, `Thursday 20 May` or `Thu 20 May`, adding the year where needed."""
+        if isinstance(at, UnknownTime):
+            return self._old(self.day(at.abandoned_ms, zone, weekday=weekday, short=short))
         day = at if isinstance(at, date) else _local(at, zone).date()
         return self._day(day, weekday=weekday, short=short, year=self._needs_year(day, zone))
 
@@ -82,9 +90,18 @@ class Formatter:
         """Format a time of day as `09:00`."""
         return self._clock(_local(at, zone))
 
-    def when(self, starts: Instant, zone: str, ends: Instant | None = None, *, short: bool = False) -> str:
+    def when(
+        self,
+        starts: Instant | UnknownTime,
+        zone: str,
+        ends: Instant | UnknownTime | None = None,
+        *,
+        short: bool = False,
+    ) -> str:
         """When something takes place: `Thursday 20 May, 09:00`, `Thursday 20 May, 09:00 to 17:00`, or
         `Thursday 20 May, 09:00 to Friday 21 May, 17:00`."""
+        if isinstance(starts, UnknownTime) or isinstance(ends, UnknownTime):
+            return self._old(self.when(_planned(starts), zone, ends and _planned(ends), short=short))
         first = _local(starts, zone)
         first_day = self.day(first.date(), zone, weekday=True, short=short)
         if ends is None:
@@ -95,11 +112,15 @@ class Formatter:
         last_day = self.day(last.date(), zone, weekday=True, short=short)
         return self._phrase("range", first=self._at(first_day, first), last=self._at(last_day, last))
 
-    def days(self, starts: Instant, ends: Instant, zone: str, *, weekday: bool = False) -> str:
+    def days(
+        self, starts: Instant | UnknownTime, ends: Instant | UnknownTime, zone: str, *, weekday: bool = False
+    ) -> str:
         """The days of an event: `20 May`, `20 and 21 May`, `Thursday 20 to Friday 21 May`.
 
         An overnight event belongs to the day on which it starts.
         """
+        if isinstance(starts, UnknownTime) or isinstance(ends, UnknownTime):
+            return self._old(self.days(_planned(starts), _planned(ends), zone, weekday=weekday))
         start = _local(starts, zone)
         first = start.date()
         last = _last_day(start, _local(ends, zone))
@@ -170,6 +191,9 @@ class Formatter:
         words: Mapping[str, Any] = texts(self.language, "formats")["spoken"]
         return words
 
+    def _old(self, time: str) -> str:
+        return formats.abandoned_text(time, self.language)
+
     def _phrase(self, name: str, **values: object) -> str:
         return str(self._words[name].format(**values))
 
@@ -194,6 +218,10 @@ def _utc_offset(at: Instant, zone: str) -> str:
     whole_hours, rest = divmod(abs(minutes), 60)
     sign = "+" if minutes > 0 else "\N{MINUS SIGN}"
     return "UTC" + (f"{sign}{whole_hours}" if minutes else "") + (f":{rest:02d}" if rest else "")
+
+
+def _planned(at: Instant | UnknownTime) -> Instant:
+    return at.abandoned_ms if isinstance(at, UnknownTime) else at
 
 
 def _local(at: Instant, zone: str) -> datetime:

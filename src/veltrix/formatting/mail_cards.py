@@ -9,9 +9,9 @@ from itertools import groupby
 from typing import Final, Literal, NamedTuple
 
 from veltrix.domain.events.event import EventSpec
-from veltrix.formatting.formats import local_datetime, postponed_text
+from veltrix.formatting.formats import format_event_span, local_datetime
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.schedules import describe_days
+from veltrix.formatting.schedules import describe_event_days
 from veltrix.formatting.venues import may_attend_remotely, place_or_online
 
 _WEB_ADDRESS: Final = re.compile(r"https?://(?:www\.)?([^\s/?#]+)\S*", re.IGNORECASE)
@@ -52,15 +52,15 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bo
     card = EventCard(spec.title.best(locale), "", place, venue if address else "")
     if spec.sells_passes:
         return card
-    if spec.postponed_ms:
-        return card._replace(when=postponed_text(fmt.language))
-    schedule = describe_days(spec.days, spec.time_zone, fmt, is_cancelled=is_cancelled)
+    if not spec.has_date():
+        return card._replace(when=format_event_span(spec, fmt.language))
+    schedule = describe_event_days(spec, fmt, is_cancelled=is_cancelled)
     when = event_time(spec, fmt)
-    starts_ms = spec.starts_ms()
+    starts_ms = spec.planned_start_ms()
     # Only an event with non-consecutive days has `tiles` (calendar icons). Show its first or next day.
     if schedule and schedule.tiles:
         days = spec.coming_days(fmt.now_ms) if schedule.has_begun else spec.scheduled_days()
-        starts_ms = days[0].starts_ms(spec.time_zone)
+        starts_ms = days[0].planned_start_ms(spec.time_zone)
         when = _with_zone(schedule.summary, spec, fmt, starts_ms)
     month, day = fmt.tile(starts_ms, spec.time_zone)
     return card._replace(when=when, month=month, day=str(day))
@@ -68,7 +68,7 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bo
 
 def days_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
     """The card of an event with the list of its days. It is hashable."""
-    if spec.postponed_ms:
+    if not spec.has_date():
         return event_card(spec, locale, fmt)
     card = dates_card([(spec.on_day(day), "") for day in spec.scheduled_days()], fmt)
     whole_event = event_card(spec, locale, fmt)
@@ -98,7 +98,10 @@ def dates_card(
     slots = {_weekly_slot(other) for other, _ in dates}
     if len(titles) == len(venues) == len(slots) == 1 and None not in slots and not any(details):
         hours = _with_zone(
-            fmt.hours(spec.starts_ms(), spec.ends_ms(), spec.time_zone), spec, fmt, spec.starts_ms()
+            fmt.hours(spec.planned_start_ms(), spec.planned_end_ms(), spec.time_zone),
+            spec,
+            fmt,
+            spec.planned_start_ms(),
         )
         return shared._replace(when=hours, weekday=_start(spec).weekday(), months=_by_month(dates, fmt))
     listed = []
@@ -113,7 +116,7 @@ def event_time(spec: EventSpec, fmt: Formatter) -> str:
     """Format the event's time, with the time zone only if people may attend remotely."""
     is_one_day = spec.starts_local[:10] == spec.ends_local[:10]
     time = fmt.when(spec.starts_ms(), spec.time_zone, spec.ends_ms(), short=not is_one_day)
-    return _with_zone(time, spec, fmt, spec.starts_ms())
+    return _with_zone(time, spec, fmt, spec.planned_start_ms())
 
 
 def event_deadline(
@@ -132,17 +135,17 @@ def _with_zone(time: str, spec: EventSpec, fmt: Formatter, at_ms: int) -> str:
 
 
 def _start(spec: EventSpec) -> datetime:
-    return local_datetime(spec.starts_ms(), spec.time_zone)
+    return local_datetime(spec.planned_start_ms(), spec.time_zone)
 
 
 def _weekly_slot(spec: EventSpec) -> tuple[object, ...] | None:
     """Return a key that is equal for dates with the same weekday and hours, or None for a multi-day date."""
     start = _start(spec)
-    end = local_datetime(spec.ends_ms(), spec.time_zone)
+    end = local_datetime(spec.planned_end_ms(), spec.time_zone)
     offset = start.utcoffset() if may_attend_remotely(spec) else None
     return (
         (start.weekday(), start.time(), end.time(), offset)
-        if start.date() == end.date() and not spec.postponed_ms
+        if start.date() == end.date() and spec.has_date()
         else None
     )
 

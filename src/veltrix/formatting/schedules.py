@@ -8,7 +8,7 @@ from datetime import date
 from typing import Literal, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Day
+from veltrix.domain.events.event import Day, EventSpec
 from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
 
@@ -40,6 +40,11 @@ class Schedule(NamedTuple):
     has_begun: bool = False
 
 
+def describe_event_days(spec: EventSpec, fmt: Formatter, *, is_cancelled: bool = False) -> Schedule | None:
+    """Describe an event's days, or return None if it has no days or no date."""
+    return describe_days(spec.days if spec.has_date() else (), spec.time_zone, fmt, is_cancelled=is_cancelled)
+
+
 def describe_days(
     days: Sequence[Day], zone: str, fmt: Formatter, *, is_cancelled: bool = False
 ) -> Schedule | None:
@@ -63,7 +68,7 @@ def describe_days(
     is_weekly = len(set(dates)) == count and len({day.weekday() for day in dates}) == 1
     title = str((words["weekly"][dates[0].weekday()] if is_weekly else words["dates"]).format(count=count))
     tiles = [_tile(day, zone, fmt) for day in days]
-    coming = [day for day in scheduled if fmt.now_ms < day.ends_ms(zone)]
+    coming = [day for day in scheduled if fmt.now_ms < day.planned_end_ms(zone)]
     if is_cancelled or not 0 < len(coming) < count:
         brief = words["from"].format(days=title, day=fmt.day(dates[0], zone))
         return Schedule(
@@ -75,10 +80,10 @@ def describe_days(
     return Schedule(title, brief, summary, hours, len(coming), tiles, [begun, *notes], has_begun=True)
 
 
-def list_days(days: Sequence[Day], zone: str, fmt: Formatter) -> str:
+def list_days(spec: EventSpec, fmt: Formatter) -> str:
     """One line for a printed ticket: the hours and the dates, or a summary of many. Empty without days."""
-    schedule = describe_days(days, zone, fmt)
-    scheduled = [day for day in days if not day.cancelled]
+    schedule = describe_event_days(spec, fmt)
+    scheduled, zone = spec.scheduled_days(), spec.time_zone
     if schedule is None:
         return ""
     if len(scheduled) > limits.TICKET_DAYS_LISTED_MAX:
@@ -93,7 +98,7 @@ def list_days(days: Sequence[Day], zone: str, fmt: Formatter) -> str:
 
 def _tile(day: Day, zone: str, fmt: Formatter) -> DayTile:
     tile = DayTile(*fmt.tile(day.starts_local, zone), _when(day, zone, fmt), "")
-    if not day.cancelled and fmt.now_ms < day.ends_ms(zone):
+    if not day.cancelled and fmt.now_ms < day.planned_end_ms(zone):
         return tile
     state: Literal["cancelled", "over"] = "cancelled" if day.cancelled else "over"
     return tile._replace(

@@ -14,7 +14,7 @@ from veltrix.formatting.formatter import Formatter
 def slot_time(spec: EventSpec, slot: Slot, fmt: Formatter) -> str:
     """Format a slot's time as `14:00 to 15:30`, with the day if the event has several."""
     if spec.starts_local[:10] == spec.ends_local[:10]:
-        return fmt.hours(slot.starts_ms, slot.ends_ms, spec.time_zone)
+        return fmt.hours(*slot.planned_times_ms, spec.time_zone)
     return fmt.when(slot.starts_ms, spec.time_zone, slot.ends_ms, short=True)
 
 
@@ -40,7 +40,9 @@ def addon_row_labels(spec: EventSpec, addon: TicketType, fmt: Formatter) -> dict
     for item in spec.programme:
         if item.slots and addon.addon_to is not None and addon.key in item.slots.categories:
             slots = item_slots(spec, item)
-            labels[item.slots.key] = slot_label(spec, slots[0]._replace(ends_ms=slots[-1].ends_ms), fmt)
+            labels[item.slots.key] = slot_label(
+                spec, slots[0]._replace(planned_end_ms=slots[-1].planned_end_ms), fmt
+            )
     return labels
 
 

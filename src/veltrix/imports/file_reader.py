@@ -178,7 +178,7 @@ def build_read_options(
         spots=list(hall.seats) if hall else [],  # the seats of the seating plan
         slots={
             ticket_type.key: {
-                slot.key: local_time(slot.starts_ms, spec.time_zone)[:16]  # without seconds
+                slot.key: local_time(slot.planned_start_ms, spec.time_zone)[:16]  # without seconds
                 for slot in event_slots(spec, ticket_type.key)
             }
             for ticket_type in spec.categories

@@ -108,7 +108,7 @@ class InvitationReviews:
             async for block in self._store.blocks(organizer, event.id):
                 await throttle()
                 await self._queue_answer_webhooks(event, block, guests)
-        if event is None or event.spec.has_ended(now_ms):
+        if event is None or event.spec.effective_end_ms() <= now_ms:
             await self._records.remove(organizer, record.id)
         else:
             await self._records.change(

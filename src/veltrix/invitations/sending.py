@@ -347,7 +347,7 @@ def _deadline(spec: EventSpec, invitation: Invitation, fmt: Formatter) -> str:
     ends = [window.closes_ms or 0 for window in spec.windows]
     closes_ms = max(ends) if ends and all(ends) else None
     today, last = (
-        local_datetime(ms, spec.time_zone).date() for ms in (fmt.now_ms, closes_ms or spec.ends_ms())
+        local_datetime(ms, spec.time_zone).date() for ms in (fmt.now_ms, closes_ms or spec.effective_end_ms())
     )
     if invitation.answer_by is not None and today <= invitation.answer_by < last:
         day = fmt.day(invitation.answer_by, spec.time_zone)

@@ -32,7 +32,7 @@ from veltrix.domain.orders.registration import (
     Registration,
 )
 from veltrix.encoding.encryption import DecryptionError, decrypt_content
-from veltrix.formatting.formats import format_day
+from veltrix.formatting.formats import format_day, local_day
 from veltrix.formatting.locales import format_month
 from veltrix.formatting.postal_addresses import PostalAddress, needs_postcode
 from veltrix.observability.logging import get_logger
@@ -258,9 +258,10 @@ def _decrypt_texts(payload: EncryptedPayload, event: str, key: bytes | None) -> 
 
 def invoice_request_deadline_ms(spec: EventSpec) -> int:
     """Return the buyers' deadline for requesting an invoice: midnight, `INVOICE_MONTHS` after the event."""
-    if spec.ends_ms() > limits.CLOCK_MAX_MS:  # adding months could exceed the range of `date`
-        return spec.ends_ms()
-    last_event_day = date.fromisoformat(spec.ends_local.partition("T")[0])
+    ends_ms = spec.effective_end_ms()
+    if ends_ms >= limits.CLOCK_MAX_MS:  # adding months could exceed the range of `date`
+        return ends_ms
+    last_event_day = local_day(ends_ms, spec.time_zone)
     year, month_index = divmod(
         last_event_day.year * 12 + last_event_day.month - 1 + limits.INVOICE_MONTHS, 12
     )

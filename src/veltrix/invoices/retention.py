@@ -13,6 +13,7 @@ from msgspec import UNSET
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
+from veltrix.domain import limits
 from veltrix.domain.commands import AttributeKey, ErasePerson
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
@@ -66,7 +67,7 @@ class InvoiceKeyRetention:
 
     async def retain_request_key(self, event: Event, command_id: str, key_id: str, logo: str) -> None:
         """Store the key expiry for a requested invoice, which is issued only once there is a charge."""
-        ends_ms = invoice_request_deadline_ms(event.spec)
+        ends_ms = self._request_due_ms(event)
         value = InvoiceKeyRecord(command=command_id)
         now_ms = self._ports.clock.now_ms()
         await self._records.add(
@@ -74,6 +75,12 @@ class InvoiceKeyRetention:
                 event.organizer, key_id, value, now_ms, event=event.id, about=logo, due_ms=ends_ms
             )
         )
+
+    def _request_due_ms(self, event: Event) -> int:
+        """Return when a request's key expires or, while that is unknown, when to look again."""
+        if event.spec.postponed_ms:
+            return self._ports.clock.now_ms() + limits.POSTPONED_REVIEW_MS
+        return invoice_request_deadline_ms(event.spec)
 
     async def destroy_request_key(self, registration: Registration) -> None:
         """Destroy the key of a requested but unissued invoice when its buyer is erased."""
@@ -121,9 +128,7 @@ class InvoiceKeyRetention:
         if registration is None:
             return 0
         if registration.invoice_wish and registration.invoice_wish.box.key_id == key_id:
-            return invoice_request_deadline_ms(
-                (await self._event_cache.latest(registration.event)).event.spec
-            )
+            return self._request_due_ms((await self._event_cache.latest(registration.event)).event)
         years = self._settings.current.invoice_years
         ends_ms = [
             _year_end_ms(int(invoice.date[:4]) + years) for invoice in registration.invoices_under(key_id)

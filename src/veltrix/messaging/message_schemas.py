@@ -18,6 +18,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
+from veltrix.domain.events.times import known_or
 from veltrix.domain.languages import canonical_tag
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
@@ -279,9 +280,9 @@ def message_due_ms(send: Send, event: Event) -> int:
     """When a message is due, in ms since the epoch; 0 means immediately."""
     hours_ms = (send.hours or 0) * HOUR_MS
     if send.when is When.BEFORE_START:
-        return event.spec.starts_ms() - hours_ms
+        return known_or(event.spec.starts_ms(), event.spec.effective_end_ms()) - hours_ms
     if send.when is When.AFTER_END:
-        return event.spec.ends_ms() + hours_ms
+        return event.spec.effective_end_ms() + hours_ms
     return (parse_instant(send.time or "") or 0) if send.when is When.AT else 0
 
 
@@ -321,5 +322,5 @@ def validate_send_time(send: Send | None, event: Event, now_ms: int) -> Iterator
         yield FieldFault("/send/time", "no_time" if send.time else "missing")
     elif send.when is not When.AT and send.hours is None:
         yield FieldFault("/send/hours", "missing")
-    elif message_due_ms(send, event) <= now_ms and (send.when is When.AT or not event.spec.postponed_ms):
+    elif message_due_ms(send, event) <= now_ms:
         yield FieldFault("/send/time" if send.when is When.AT else "/send/hours", "past")

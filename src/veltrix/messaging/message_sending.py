@@ -26,6 +26,7 @@ from veltrix.commands.submitter import RandomBytes
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.times import known_or
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import Addressee, all_addressees
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
@@ -337,7 +338,7 @@ class MessageSender:
             ]
         texts = tuple(MessageText(draft.locale, draft.subject, draft.text) for draft in drafts)
         before_start = body.send is not None and body.send.when is When.BEFORE_START
-        content = MessageContent(texts, expires_ms=event.spec.starts_ms() if before_start else 0)
+        content = MessageContent(texts, expires_ms=known_or(event.spec.starts_ms(), 0) if before_start else 0)
         payload = encrypt_secret(
             msgspec.msgpack.encode(content),
             self._notification.secret_key,

@@ -25,7 +25,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import stored_email_forms
-from veltrix.formatting.formats import format_time_span, language_of
+from veltrix.formatting.formats import format_event_span, language_of
 from veltrix.messaging.suppressions import suppressed_categories
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.previews import Draft
@@ -95,7 +95,9 @@ class PastAttendees:
             ):
                 raise invalid_body(FieldFault(f"/earlier/{index}", "no_earlier_event"))
             cached_events.append(cached_event)
-        return sorted(cached_events, key=lambda past_event: past_event.event.spec.starts_ms(), reverse=True)
+        return sorted(
+            cached_events, key=lambda past_event: past_event.event.spec.planned_start_ms(), reverse=True
+        )
 
     async def opted_in_ids(self, cached_event: CachedEvent) -> Sequence[str]:
         """The ids of an event's active registrations that opted in, in order of arrival."""
@@ -203,7 +205,7 @@ def draft_for_past_attendees(event: Event, url: str, draft: Draft) -> Draft:
     values = {
         "title": spec.title.best(draft.locale),
         "venue": spec.venue.best(draft.locale) if spec.venue else "",
-        "when": format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
+        "when": format_event_span(spec, language),
         "link": url,
         # The recipient has no tickets or deadline for the new event.
         "seats": "",

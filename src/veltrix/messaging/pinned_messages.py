@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
+from veltrix.domain.events.times import known_or
 from veltrix.domain.orders.registration import Registration
 from veltrix.messaging.message_schemas import Message, MessageStatus
 from veltrix.ports.registration import Ports
@@ -31,7 +32,9 @@ class PinnedMessages:
         """Pin a message for `recipients`, which are keyed by registration id. The call is idempotent."""
         organizer = event.organizer
         now_ms = self._clock.now_ms()
-        expires_ms = max(now_ms, event.spec.ends_ms()) + limits.PINNED_MESSAGE_DAYS * limits.DAY_MS
+        expires_ms = (
+            max(now_ms, known_or(event.spec.ends_ms(), now_ms)) + limits.PINNED_MESSAGE_DAYS * limits.DAY_MS
+        )
         expires_ms += limits.POSTPONED_RETENTION_MS if event.spec.postponed_ms else 0
         pins = [
             self._pins.new(

@@ -52,7 +52,7 @@ class SeriesRecipients:
                 with suppress(Problem):  # the date lacks the filter's ticket or question, so nobody matches
                     people_query(self._signer, view.event, to)
                     events.append(view.event)
-        return sorted(events, key=lambda date: date.spec.starts_ms())
+        return sorted(events, key=lambda date: date.spec.planned_start_ms())
 
     async def claim_recipients(
         self, organizer: str, message: str, registration: Registration, addressees: Sequence[Addressee]

@@ -65,7 +65,7 @@ async def recent_events(queries: Queries, query: EventQuery, now_ms: int, skip: 
     views |= {
         view.event.id: view async for view in find_events(queries, replace(query, ends_after_ms=now_ms))
     }
-    return sorted(views.values(), key=lambda view: view.event.spec.starts_ms(), reverse=True)
+    return sorted(views.values(), key=lambda view: view.event.spec.planned_start_ms(), reverse=True)
 
 
 async def load_events(queries: Queries, ids: Iterable[str]) -> dict[str, Event]:

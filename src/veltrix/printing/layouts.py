@@ -8,7 +8,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from veltrix.domain.events.event import Event, EventSpec
-from veltrix.formatting.formats import format_day, format_time_span
+from veltrix.formatting.formats import format_day, format_event_span
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.organizers.images import ImageOperations
 from veltrix.printing.designs import BadgeDesign, CertificateDesign, ListDesign
@@ -78,7 +78,7 @@ class PrintLayouts:
             "heads": [translations["name"], translations["ticket"], translations["addons"]],
             "question": sanitize_multiline(question.label.best(language)) if question else None,
             "signature": translations["signature"] if design.signature else None,
-            "when": format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
+            "when": format_event_span(spec, language),
         }
 
     async def _load_logo(self, event: Event) -> list[int] | None:
@@ -90,7 +90,12 @@ class PrintLayouts:
 
 def _format_date_range(spec: EventSpec, language: str) -> str:
     """Format the event's first and last day."""
+    if not spec.has_date():
+        return format_event_span(spec, language)
     zone = ZoneInfo(spec.time_zone)
     # Subtract 1 ms, so that an event that ends at midnight does not include the next day.
-    days = [datetime.fromtimestamp(ms / 1000, zone).date() for ms in (spec.starts_ms(), spec.ends_ms() - 1)]
+    days = [
+        datetime.fromtimestamp(ms / 1000, zone).date()
+        for ms in (spec.planned_start_ms(), spec.planned_end_ms() - 1)
+    ]
     return " – ".join(dict.fromkeys(format_day(day, language) for day in days))

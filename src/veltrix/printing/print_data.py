@@ -129,7 +129,7 @@ def printed_tickets(
     rows: Sequence[SeatRow], event: Event, fields: PrintedFields, language: str
 ) -> list[dict[str, Any]]:
     """Return the template data of each ticket that is not cancelled."""
-    fmt = Formatter(language, event.spec.starts_ms())
+    fmt = Formatter(language, event.spec.planned_start_ms())
     titles = {
         kind: sanitize_multiline(ticket_kind_label(event.spec, kind, fmt))
         for kind in {row.kind for row in rows}

@@ -12,7 +12,7 @@ from typing import Any, Final
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.events.event import Event
 from veltrix.events.operations import load_own_event
-from veltrix.formatting.formats import format_instant, format_time_span
+from veltrix.formatting.formats import format_event_span, format_instant
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
@@ -113,7 +113,7 @@ class ReportFileOperations:
         return {
             "title": sanitize_multiline(spec.title.best(language)),
             "language": language,
-            "when": format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
+            "when": format_event_span(spec, language),
             "as_of": translations["as_of"].format(time=now),
             "who": translations["with"].format(ticket=" / ".join(titles)) if titles else "",
             "heads": [

@@ -81,7 +81,7 @@ class ReadableRows:
         self._by_ticket = by == "seat"
         self._language = language
         self._texts = texts(language, "console")
-        fmt = Formatter(language, spec.starts_ms())
+        fmt = Formatter(language, spec.planned_start_ms())
         self._title = cache(lambda kind: sanitize_multiline(ticket_kind_label(spec, kind, fmt)))
         standard_columns = self._ticket_columns() if self._by_ticket else self._registration_columns()
         headings = self._texts["export"]

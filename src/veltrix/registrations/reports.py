@@ -175,7 +175,7 @@ def _tax_of(ticket_type: TicketType, amount_minor: int) -> int:
 def _product_sales(event: Event, counts: Counts, language: str) -> list[TicketSales]:
     """Return a line for each workshop, and one line for all price steps that share a name."""
     spec = event.spec
-    fmt = Formatter(language, spec.starts_ms())
+    fmt = Formatter(language, spec.planned_start_ms())
     lines: dict[tuple[str, str], TicketSales] = {}
     for ticket_type in spec.categories:
         row_labels = addon_row_labels(spec, ticket_type, fmt)

@@ -157,7 +157,9 @@ class RegistrationRows:
                     row.tags or [],
                     days_attended(spec, ticket) if spec.days else UNSET,
                     ticket.slot,
-                    format_timestamp(slot.starts_ms) if (slot := find_slot(spec, ticket.slot)) else UNSET,
+                    format_timestamp(slot.planned_start_ms)
+                    if (slot := find_slot(spec, ticket.slot))
+                    else UNSET,
                     ticket_out.spot,
                 )
             )

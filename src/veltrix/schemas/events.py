@@ -43,6 +43,7 @@ from veltrix.schemas.access_codes import (
 )
 from veltrix.schemas.days import DayOut, DaysIn, Local, days_out
 from veltrix.schemas.draws import DrawIn, DrawOut, draw_out
+from veltrix.schemas.event_times import EventTimes
 from veltrix.schemas.payment_methods import (
     PaymentIn,
     PaymentOut,
@@ -474,7 +475,7 @@ class ProgrammeItemOut(msgspec.Struct):
     next_date: bool | UnsetType = UNSET
 
 
-class EventOut(msgspec.Struct, kw_only=True):
+class EventOut(msgspec.Struct, EventTimes, kw_only=True):
     """An event. Only its organizer sees access codes and `join_url`.
 
     `start_time` and `end_time` are `starts_at` and `ends_at` with their UTC offsets.
@@ -535,6 +536,8 @@ class EventOut(msgspec.Struct, kw_only=True):
     days: list[DayOut] = []
     draw: DrawOut | None = None
     postponed_at: str | UnsetType = UNSET
+    undated: bool | UnsetType = UNSET
+    held_days: list[str] | UnsetType = UNSET
     access_codes: list[AccessCodeOut] | UnsetType = UNSET
     code_batches: list[CodeBatchOut] | UnsetType = UNSET
     metadata: dict[str, str] | UnsetType = UNSET
@@ -615,12 +618,10 @@ def event_out(
         time_zone=spec.time_zone,
         starts_at=spec.starts_local,
         ends_at=spec.ends_local,
-        start_time=format_iso_local(spec.starts_ms(), spec.time_zone),
-        end_time=format_iso_local(spec.ends_ms(), spec.time_zone),
+        start_time=format_iso_local(spec.planned_start_ms(), spec.time_zone),
+        end_time=format_iso_local(spec.planned_end_ms(), spec.time_zone),
         pools=[PoolOut(pool.key, pool.capacity) for pool in spec.pools if pool.key not in hidden],
-        categories=[
-            _ticket_type_out(ticket_type) for ticket_type in spec.categories if full or not ticket_type.hidden
-        ],
+        categories=[_ticket_type_out(kind) for kind in spec.categories if full or not kind.hidden],
         windows=[WindowOut(format_opens_at(window), format_closes_at(window)) for window in spec.windows],
         waitlist=_waitlist_out(spec),
         holds=None if spec.holds is None else HoldsOut(spec.holds.ttl_s, spec.holds.registrant_may_confirm),
@@ -637,6 +638,8 @@ def event_out(
         days=days_out(spec.days),
         draw=draw_out(spec.draw),
         postponed_at=format_timestamp(spec.postponed_ms) if spec.postponed_ms else UNSET,
+        undated=not spec.has_date() or UNSET,
+        held_days=[day.key for day in spec.held_days()] or UNSET,
         series=None if spec.series is None else spec.series.id,
         created_at=format_timestamp(event.created_ms),
         changed_at=format_timestamp(event.changed_ms),

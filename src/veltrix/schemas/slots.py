@@ -72,8 +72,8 @@ def slots_out(view: EventView) -> SlotList:
             SlotOut(
                 key=slot.key,
                 item=slot.row.key,
-                start_time=format_local(slot.starts_ms),
-                end_time=format_local(slot.ends_ms),
+                start_time=format_local(slot.planned_start_ms),
+                end_time=format_local(slot.planned_end_ms),
                 capacity=slot.capacity,
                 taken=view.slots_taken.get(slot.key, 0),
                 free=view.free_in(slot),

@@ -97,7 +97,7 @@ class SeriesExportOperations:
         self, views: Sequence[EventView], readable: ReadableRows
     ) -> AsyncIterator[list[list[Any]]]:
         for view in views:
-            starts = format_timestamp(view.event.spec.starts_ms())
+            starts = format_timestamp(view.event.spec.planned_start_ms())
             cached_event = await self._event_cache.latest(view.event.id)
             pages = self._exports.pages(Filter(view.event.id))
             async for rows in self._exports.readable_pages(cached_event, pages, readable):

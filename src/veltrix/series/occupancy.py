@@ -97,12 +97,7 @@ def is_underbooked(series: Series, view: EventView, now_ms: int) -> bool:
     minimum."""
     warn = series.warn
     spec = view.event.spec
-    if (
-        warn is None
-        or view.event.status not in PUBLISHED_STATUSES
-        or spec.postponed_ms
-        or spec.has_begun(now_ms)
-    ):
+    if warn is None or view.event.status not in PUBLISHED_STATUSES or spec.has_begun(now_ms):
         return False
-    in_warning_period = now_ms >= spec.starts_ms() - warn.days * limits.DAY_MS
+    in_warning_period = spec.has_begun(now_ms + warn.days * limits.DAY_MS)
     return in_warning_period and occupancy_of(view).taken < warn.people

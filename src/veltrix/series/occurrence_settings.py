@@ -28,6 +28,7 @@ _PER_OCCURRENCE_FIELDS: Final = (
     "codes_by_category",
     "metadata",
     "postponed_ms",
+    "abandoned",
     "refund_cutoffs",
 )
 """The fields that are neither compared with the template nor copied to other occurrences."""

@@ -274,7 +274,7 @@ class SeriesStore:
         earliest = await self.course_events(event, limit=2)
         if not earliest.keys() - {event.id}:
             return None
-        return min(earliest.values(), key=lambda occurrence: occurrence.spec.starts_ms())
+        return min(earliest.values(), key=lambda occurrence: occurrence.spec.planned_start_ms())
 
     async def is_sold_individually(self, event: Event) -> bool:
         """Whether the public can book or cancel the event alone."""

@@ -166,7 +166,7 @@ def _format_cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> Cancell
     spec = scheduled_for(occurrence.registration, occurrence.view.event.spec)
     return CancelledOccurrence(
         occurrence.link,
-        fmt.when(spec.starts_local, spec.time_zone),
+        fmt.when(spec.starts_ms(), spec.time_zone),
         occurrence.holds_pass,
         occurrence.transferred,
         occurrence.registration.has_paid_elsewhere(),

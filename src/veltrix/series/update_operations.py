@@ -182,7 +182,9 @@ class SeriesUpdateOperations:
         times = total.event.starts_at, total.event.ends_at
         new_times = await self.updates.new_times(key.organizer, series_id, event, times, affected)
         for occurrence, view, _ in affected:
-            old_start = new_start = format_iso_local(view.event.spec.starts_ms(), view.event.spec.time_zone)
+            old_start = new_start = format_iso_local(
+                view.event.spec.planned_start_ms(), view.event.spec.time_zone
+            )
             if occurrence.event in new_times:
                 await asyncio.sleep(0)
                 cached_event = await self._event_cache.latest(occurrence.event)

@@ -19,6 +19,7 @@ from veltrix.answer_files.downloads import active_files
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.times import known_or
 from veltrix.domain.money.transfer_calendar import grace_end_ms
 from veltrix.domain.orders.registration import SEATED
 from veltrix.domain.statement import statement_of
@@ -234,4 +235,4 @@ class EventTaskFinder:
 
 
 def _start_deadline_ms(event: Event) -> int:
-    return 0 if event.spec.postponed_ms else event.spec.starts_ms()
+    return known_or(event.spec.remainder().starts_ms(), 0)

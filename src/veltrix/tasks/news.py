@@ -95,7 +95,7 @@ class NotificationState(msgspec.Struct):
                     sales.append(Sale(event, tickets - tickets_before, paid_minor - paid_before))
         self.summary_ms = now_ms
         return sorted(
-            sales, key=lambda sale: (-sale.tickets, listing.views[sale.event].event.spec.starts_ms())
+            sales, key=lambda sale: (-sale.tickets, listing.views[sale.event].event.spec.planned_start_ms())
         )
 
 

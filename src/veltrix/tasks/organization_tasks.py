@@ -18,6 +18,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.times import known_or
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.jobs.runner import JobRunner
@@ -181,7 +182,7 @@ class OrganizationTaskFinder:
             lacks_reference = unmatched_payment.value.reason is Reason.NO_REFERENCE
             kind = TaskKind.NO_REFERENCE if lacks_reference else TaskKind.UNCLEAR_PAYMENTS
             deadlines[kind, event_id][unmatched_payment.id] = (
-                specs[event_id].starts_ms() if event_id in specs else 0
+                known_or(specs[event_id].starts_ms(), 0) if event_id in specs else 0
             )
         # Payments or refunds that the provider has, but Veltrix cannot account for.
         for records in reversed(await self.unaccounted.unsettled(organizer)):

@@ -317,7 +317,7 @@ def test_a_hold_ends_with_its_last_day_despite_an_extension_or_a_grace_period():
     festival.set_date("04-29")
     order = festival.order("first")
     festival.submit(commands.ExtendHold(order, 5 * 86_400))
-    assert festival.stored(order).hold_deadline_ms == DAYS[0].ends_ms("UTC")
+    assert festival.stored(order).hold_deadline_ms == DAYS[0].planned_end_ms("UTC")
     festival.expire(order)
 
 

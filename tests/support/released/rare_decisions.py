@@ -328,7 +328,7 @@ def changed_days(partition: Partition) -> None:
     sale.submit(commands.MoveDay("day-2", "2027-05-04T10:00", "2027-05-04T18:00"))
     sale.submit(commands.MoveDay("day-1", "2027-01-01T10:00", "2027-01-01T18:00"))
     sale.submit(commands.MoveDay("day-1", DAYS[-1].starts_local, DAYS[-1].ends_local))
-    partition.now_ms = DAYS[0].starts_ms("Europe/Berlin")
+    partition.now_ms = DAYS[0].planned_start_ms("Europe/Berlin")
     sale.submit(commands.MoveDay("day-1", "2027-05-01T09:00", DAYS[0].ends_local))
 
 

@@ -81,7 +81,7 @@ def reversed_chargebacks(partition: Partition) -> None:
 
     for amount_minor in (-1, 7000, 7000):  # an invalid total, the full price, and a repeated report
         charge_back(amount_minor)
-    partition.now_ms = DAYS[1].starts_ms("Europe/Berlin")
+    partition.now_ms = DAYS[1].planned_start_ms("Europe/Berlin")
     sale.submit(commands.CancelEvent())
     charge_back(0)  # the total that the bank took back drops to 0, which is the reversal
 
@@ -104,7 +104,7 @@ def late_orders(partition: Partition) -> None:
     past = Sale(partition, categories=(replace(STD, valid_days=("day-1",)),), **course)
     fields = {"ends_local": "2027-12-01T18:00", "transfers_in_time": True}
     passes = Sale(partition, categories=(replace(STD, card=PASS),), **fields)
-    partition.now_ms = DAYS[1].starts_ms("Europe/Berlin")
+    partition.now_ms = DAYS[1].planned_start_ms("Europe/Berlin")
     past.order(actor=Actor.ORGANIZER, payment=AT_DOOR)
     passes.order()
 

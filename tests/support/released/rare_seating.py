@@ -169,7 +169,7 @@ def day_tickets(partition: Partition) -> None:
         for key in ("std", "vip")
     )
     sale.submit(commands.Move(order, sale.ticket_number(order), "vip"))
-    partition.now_ms = DAYS[0].starts_ms("Europe/Berlin")
+    partition.now_ms = DAYS[0].planned_start_ms("Europe/Berlin")
     for key in (UNSET, "day-1", "lunch"):
         sale.submit(
             commands.CheckIn(sale.ticket_number(order), 1, f"scan-{partition.envelope_count}", list_key=key)

@@ -12,8 +12,8 @@ from veltrix.ports.ledger import EventRow
 
 _SORT_KEYS: Final[dict[EventOrder, Callable[[Event], int]]] = {
     EventOrder.ID: lambda _: 0,
-    EventOrder.EARLIEST_START: lambda event: event.spec.starts_ms(),
-    EventOrder.LATEST_START: lambda event: -event.spec.starts_ms(),
+    EventOrder.EARLIEST_START: lambda event: event.spec.planned_start_ms(),
+    EventOrder.LATEST_START: lambda event: -event.spec.planned_start_ms(),
     EventOrder.FIRST_CREATED: lambda event: event.created_ms,
     EventOrder.LAST_CREATED: lambda event: -event.created_ms,
 }
@@ -49,7 +49,7 @@ def _matches(event: Event, query: EventQuery) -> bool:
         and query.archived in (None, spec.archived)
         and (query.ids is None or event.id in query.ids)
         and event.id not in query.excluded_ids
-        and (query.starts_before_ms is None or spec.starts_ms() < query.starts_before_ms)
+        and (query.starts_before_ms is None or spec.planned_start_ms() < query.starts_before_ms)
         and (query.ends_after_ms is None or spec.effective_end_ms() > query.ends_after_ms)
         and (query.having is None or bool(_TRAITS[query.having](spec)))
         and (query.answers_due_ms is None or _are_answers_due(event, *query.answers_due_ms))

@@ -205,7 +205,7 @@ async def _event_choices(visitor: Visitor, chosen: list[str]) -> dict[str, str]:
         if event_id in choices:
             continue
         if event := await _find_event(visitor, event_id):
-            starts = visitor.fmt.when(event.start_time, event.time_zone)
+            starts = visitor.fmt.when(event.start, event.time_zone)
             choices[event_id] = f"{text_of(event.title, visitor)}, {starts}"
         else:
             choices[event_id] = visitor.text["team"]["gone_event"]

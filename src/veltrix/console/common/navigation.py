@@ -281,9 +281,7 @@ class Navigation:
     def _event_header(self, event: EventOut) -> Header:
         base_path = f"/console/events/{event.id}"
         schedule = schedule_of(event, self._fmt)
-        days = (
-            schedule.brief if schedule else self._fmt.days(event.start_time, event.end_time, event.time_zone)
-        )
+        days = schedule.brief if schedule else self._fmt.days(event.start, event.end, event.time_zone)
         series = Link(self._text["series"]["of_series"], f"/console/series/{event.series}")
         parent = series if event.series and self._member.role is not Role.DOOR else None
         return Header(

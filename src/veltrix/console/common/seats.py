@@ -67,6 +67,6 @@ async def saved_halls(visitor: Visitor) -> list[SavedHall]:
     for event in await read_events(
         visitor, replace(query, order=EventOrder.LATEST_START), limits.PAGE_MAX_ROWS
     ):
-        label = f"{text_of(event.title, visitor)} · {visitor.fmt.day(event.starts_at, event.time_zone)}"
+        label = f"{text_of(event.title, visitor)} · {visitor.fmt.day(event.start, event.time_zone)}"
         halls.append(SavedHall(event.id, label, event.hall or ""))
     return halls

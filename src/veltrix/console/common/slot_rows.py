@@ -38,7 +38,7 @@ async def read_slot_rows(visitor: Visitor, event: EventOut) -> dict[str, SlotRow
 
 def slot_names(visitor: Visitor, event: EventOut, rows: Mapping[str, SlotRowView]) -> dict[str, str]:
     """Return a label with the title and start time of each slot, by slot key."""
-    when = cache(lambda start: visitor.fmt.when(start, event.time_zone, short=True))
+    when = cache(lambda start: visitor.fmt.when(event.actual(start), event.time_zone, short=True))
     return {
         slot.key: f"{text_of(row.item.title, visitor)}, {when(slot.start_time)}"
         for row in rows.values()

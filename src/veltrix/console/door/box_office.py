@@ -97,8 +97,8 @@ class BoxOfficePages:
         rights = await self._devices.access.device_rights(cashier.device)
         if cashier.cached_event.event.status is EventStatus.CANCELLED or not rights.may_sell:
             return _redirect(_url(request, "/refund" if rights.may_refund else "/summary"))
-        doors_are_open = (
-            self.console.clock.now_ms() >= cashier.cached_event.event.spec.starts_ms() - _DOORS_OPEN_MS
+        doors_are_open = cashier.cached_event.event.spec.has_begun(
+            self.console.clock.now_ms() + _DOORS_OPEN_MS
         )
         fields = {"check_in": "1" if doors_are_open else ""}
         basket = await self._basket(request, cashier, fields)
@@ -227,7 +227,7 @@ class BoxOfficePages:
         spec = cashier.cached_event.event.spec
         occurrences = await self._devices.dates(cashier)
         # An occurrence is over if it started more than the event's duration ago.
-        since_ms = self.console.clock.now_ms() - (spec.ends_ms() - spec.starts_ms())
+        since_ms = self.console.clock.now_ms() - (spec.planned_end_ms() - spec.planned_start_ms())
         shown = (
             occurrence
             for occurrence in occurrences

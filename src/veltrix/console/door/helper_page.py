@@ -161,7 +161,7 @@ class HelperPages:
         fmt = Formatter(language, self.console.clock.now_ms())
         # An occurrence that started more than the event's duration ago has ended. The form offers the others
         # or, if none is left, the last occurrence.
-        ended_cutoff_ms = fmt.now_ms - (spec.ends_ms() - spec.starts_ms())
+        ended_cutoff_ms = fmt.now_ms - (spec.planned_end_ms() - spec.planned_start_ms())
         occurrences = await self._devices.access.dates_of(
             cached_event.event.organizer, link.value.series if link else ""
         )
@@ -429,14 +429,14 @@ def _addresses(registration: RegistrationOut) -> str:
 
 def _title_with_date(spec: EventSpec, fmt: Formatter) -> str:
     title = spec.title.best(fmt.language)
-    return f"{title} · {fmt.when(spec.starts_local, spec.time_zone, short=True)}" if spec.series else title
+    return f"{title} · {fmt.when(spec.starts_ms(), spec.time_zone, short=True)}" if spec.series else title
 
 
 def _day_titles(spec: EventSpec, fmt: Formatter) -> dict[str, str]:
     """Return titles for the days whose check-in list the organizer has not named."""
     named = {check_in_list.key for check_in_list in spec.check_in_lists}
     return {
-        day.key: fmt.when(day.starts_local, spec.time_zone, short=True)
+        day.key: fmt.when(spec.starts_ms(day), spec.time_zone, short=True)
         for day in spec.days
         if day.key not in named
     }

@@ -24,6 +24,7 @@ from veltrix.console.door.helper_page import HelperPages
 from veltrix.console.door.scans import RESULT_BY_PROBLEM_CODE, scan_result
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.times import is_reached
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import Slot, find_slot
 from veltrix.door.access import DoorLinkOut, DoorsOut
@@ -119,7 +120,7 @@ class DoorPages:
                 faults["ticket"] = visitor.text["door"]["used"].format(time=when)
             if valid_day_keys := problem.members.get("valid_days"):
                 days = (
-                    visitor.fmt.day(day.starts_at, event.time_zone, weekday=True, short=True)
+                    visitor.fmt.day(event.actual(day.starts_at), event.time_zone, weekday=True, short=True)
                     for day in event.days
                     if day.key in valid_day_keys
                 )
@@ -270,8 +271,10 @@ def _answer_warning(visitor: Visitor, spec: EventSpec, ticket: CheckedIn) -> str
 def _time_warning(visitor: Visitor, slots: list[Slot]) -> str:
     """Return a warning if the guest is early or late for their slots. Mirrors `offTime` in door.js."""
     now_ms = visitor.fmt.now_ms
-    unfinished_slots = [slot for slot in slots if now_ms < slot.ends_ms]
-    if not slots or any(slot.starts_ms - limits.SLOT_EARLY_MS <= now_ms for slot in unfinished_slots):
+    unfinished_slots = [slot for slot in slots if not is_reached(slot.ends_ms, now_ms)]
+    if not slots or any(
+        is_reached(slot.starts_ms, now_ms + limits.SLOT_EARLY_MS) for slot in unfinished_slots
+    ):
         return ""
     return str(visitor.text["doors"]["early" if unfinished_slots else "late"])
 
@@ -284,7 +287,9 @@ def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
     """
     fmt = visitor.fmt
     cancelled_day_keys = {day.key for day in event.days if day.cancelled}
-    titles = {day.key: fmt.when(day.starts_at, event.time_zone, short=True) for day in event.days}
+    titles = {
+        day.key: fmt.when(event.actual(day.starts_at), event.time_zone, short=True) for day in event.days
+    }
     titles |= {
         check_in_list.key: text_of(check_in_list.title, visitor) for check_in_list in event.check_in_lists
     }

@@ -41,8 +41,8 @@ def slot_settings(spec: EventSpec, language: str) -> dict[str, Any]:
             slot.row.key: {
                 "title": slot.title.best(language),
                 "categories": slot.row.categories,
-                "starts_ms": slot.starts_ms,
-                "length_ms": slot.ends_ms - slot.starts_ms,
+                "starts_ms": slot.planned_start_ms,
+                "length_ms": slot.planned_end_ms - slot.planned_start_ms,
                 "numbering": slot.row.numbering,
                 "offsets": slot.row.offsets,
             }

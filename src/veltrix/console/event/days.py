@@ -26,7 +26,7 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
-from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.events.times import is_reached
 from veltrix.kit.parts import Badge
 from veltrix.ports.access import Scope
 from veltrix.schemas.days import AttendancePage, DayImpact, DayOut
@@ -134,7 +134,9 @@ class DayPages:
         days_until_today = [
             day
             for day in days
-            if day.key in attended_day_keys or _has_passed(visitor, event, f"{day.starts_at[:10]}T00:00")
+            if day.key in attended_day_keys
+            or day.key in started_day_keys
+            or _has_passed(visitor, event, f"{day.starts_at[:10]}T00:00")
         ]
         return visitor.page(
             "attendance.html",
@@ -183,7 +185,7 @@ def _times(fields: Fields) -> dict[str, str]:
 
 
 def _has_passed(visitor: Visitor, event: EventOut, local: str) -> bool:
-    return instant_ms(local, event.time_zone) <= visitor.fmt.now_ms
+    return is_reached(event.actual(local), visitor.fmt.now_ms)
 
 
 def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
@@ -194,7 +196,7 @@ def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
         badge = Badge(visitor.text["status"]["cancelled"], "bad")
     elif _has_passed(visitor, event, day.ends_at):
         badge = Badge(visitor.text["series"]["past"], "plain")
-    date = fmt.day(day.starts_at, zone, weekday=True)
+    date = fmt.day(event.actual(day.starts_at), zone, weekday=True)
     hours = fmt.hours(day.starts_at, day.ends_at, zone)
     # A day without a badge has not ended. In a draft, even a past day can be corrected.
     may_move = not day.cancelled and (badge is None or event.status == "draft")

@@ -206,11 +206,11 @@ class EventListPages:
 def _event_card(visitor: Visitor, event: EventOut, occupancy: Occupancy, figure: str) -> EventListCard:
     fmt = visitor.fmt
     zone = event.time_zone
-    when = fmt.days(event.start_time, event.end_time, zone)
+    when = fmt.days(event.start, event.end, zone)
     if schedule := schedule_of(event, fmt):
         when = schedule.brief
-    elif when == fmt.day(event.start_time, zone):
-        when = fmt.when(event.start_time, zone, short=True)
+    elif when == fmt.day(event.start, zone):
+        when = fmt.when(event.start, zone, short=True)
     title = text_of(event.title, visitor)
     status = visitor.navigation.status(event)
     return EventListCard(

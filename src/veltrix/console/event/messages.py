@@ -403,7 +403,7 @@ async def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> Me
         status=Badge(visitor.text["message_status"][status], _TONES.get(status, "plain")),
         dates=visitor.text["messages"]["dates"][message.dates]
         if message.dates
-        else visitor.fmt.day(event.starts_at, event.time_zone, short=True),
+        else visitor.fmt.day(event.start, event.time_zone, short=True),
     )
 
 

@@ -394,4 +394,4 @@ def _label(visitor: Visitor, event: EventOut, other: EventOut) -> str:
     """Label an earlier event by its title or, if the titles are equal, by its start."""
     if other.title != event.title:
         return text_of(other.title, visitor)
-    return visitor.fmt.when(other.start_time, other.time_zone, short=True)
+    return visitor.fmt.when(other.start, other.time_zone, short=True)

@@ -78,6 +78,6 @@ async def _arrival_options(visitor: Visitor, event: EventOut) -> list[tuple[str,
     arrivals = [("0", words["at_once"])]
     arrivals += [(str(minutes * 60), words["within"].format(count=minutes)) for minutes in _WITHIN_MINUTES]
     for earlier in await comparable_events(visitor, event):
-        day = visitor.fmt.day(earlier.start_time, earlier.time_zone)
+        day = visitor.fmt.day(earlier.start, earlier.time_zone)
         arrivals.append((earlier.id, words["like"].format(event=text_of(earlier.title, visitor), day=day)))
     return arrivals

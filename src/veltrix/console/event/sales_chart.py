@@ -8,6 +8,7 @@ from math import ceil
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
+from veltrix.domain.events.times import EventTime, known_or
 from veltrix.formatting.formatter import Formatter
 from veltrix.registrations.summaries import HourTotal
 from veltrix.schemas.events import EventOut
@@ -29,7 +30,7 @@ class Curve(NamedTuple):
     """An event's tickets sold per hour (counted from the Unix epoch), and its start time."""
 
     hours: dict[int, int]
-    starts_ms: int
+    starts_ms: EventTime
 
 
 class Chart(NamedTuple):
@@ -52,7 +53,7 @@ class Chart(NamedTuple):
 
 
 def curve_of(event: EventOut, hours: Sequence[HourTotal]) -> Curve:
-    return Curve({_ms(hour.time) // HOUR_MS: hour.tickets for hour in hours}, _ms(event.start_time))
+    return Curve({_ms(hour.time) // HOUR_MS: hour.tickets for hour in hours}, event.start)
 
 
 def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -> Chart | None:
@@ -63,10 +64,10 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
     if not any(current.hours.values()):
         return None
     now_hour = fmt.now_ms // HOUR_MS
-    start_hour = current.starts_ms // HOUR_MS
+    start_hour = known_or(current.starts_ms, fmt.now_ms) // HOUR_MS
     # The earlier event's sales, moved in time so that both events start at the same hour.
     shifted = {}
-    if earlier is not None:
+    if earlier is not None and isinstance(current.starts_ms, int) and isinstance(earlier.starts_ms, int):
         shift = (current.starts_ms - earlier.starts_ms) // HOUR_MS
         shifted = {hour + shift: count for hour, count in earlier.hours.items() if hour + shift <= start_hour}
     end_hour = max(start_hour if shifted else min(now_hour, start_hour), *current.hours) + 1

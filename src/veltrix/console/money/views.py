@@ -49,7 +49,7 @@ async def paid_events(visitor: Visitor, *named: str | None) -> list[EventOut]:
 
 def event_options(visitor: Visitor, events: list[EventOut]) -> list[tuple[str, str]]:
     def label(event: EventOut) -> str:
-        starts = visitor.fmt.when(event.start_time, event.time_zone, short=True)
+        starts = visitor.fmt.when(event.start, event.time_zone, short=True)
         return f"{text_of(event.title, visitor)}, {starts}"
 
     return [(event.id, label(event)) for event in events]

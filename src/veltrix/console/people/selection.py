@@ -69,7 +69,7 @@ async def slot_options(visitor: Visitor, event: EventOut, chosen: str = "") -> d
     for key, (item, _, slots) in rows.items():
         title = text_of(item.title, visitor)
         if event.days:
-            title += f", {fmt.day(slots[0].start_time, zone, short=True)}"
+            title += f", {fmt.day(event.actual(slots[0].start_time), zone, short=True)}"
         options[key] = f"{title}, {fmt.hours(slots[0].start_time, slots[-1].end_time, zone)}"
         if key == row_key_of(chosen) or (has_few_slots and len(slots) > 1):
             options |= {slot.key: f"{title}, {fmt.time(slot.start_time, zone)}" for slot in slots}

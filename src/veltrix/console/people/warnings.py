@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Final
 from urllib.parse import urlencode
 
@@ -22,6 +21,7 @@ from veltrix.console.people.answers_view import unsent_refund_minor
 from veltrix.console.people.applications import can_decide_applications, outlook_of, read_seats, seats_left
 from veltrix.console.people.order import Action, Order
 from veltrix.console.people.selection import default_selection, search_orders
+from veltrix.domain.events.times import is_reached
 from veltrix.formatting.formats import format_amount_input
 from veltrix.kit.parts import Tone
 from veltrix.payments.online.operations import PaymentShown, RefundOut
@@ -323,10 +323,7 @@ class _MoneyAlerts:
         """Whether the amount due is expected by now. Payment at the door counts only after the event."""
         balance = self._balance
         if balance.method == "at_door":
-            return not self._order.event.postponed_at and (
-                datetime.fromisoformat(self._order.event.end_time).timestamp() * 1000
-                <= self._visitor.fmt.now_ms
-            )
+            return is_reached(self._order.event.end, self._visitor.fmt.now_ms)
         # An online payment is expected if a part has arrived, or while the tickets are held for it.
         is_pending = bool(balance.paid_minor) or self._order.registration.status == "held"
         return balance.method == "transfer" or (balance.method == "online" and is_pending)

@@ -14,6 +14,7 @@ from veltrix.console.common.text_edits import edited_text, review_translations
 from veltrix.console.setup.new_event import create, parse_start_and_end, validate_basics
 from veltrix.domain import limits
 from veltrix.domain.events.event import Day
+from veltrix.domain.events.times import is_reached
 from veltrix.domain.rescheduling import time_between
 from veltrix.domain.validation.event import check_period
 from veltrix.events.copies import (
@@ -49,7 +50,7 @@ class CopyPages:
         event = await read_event(visitor)
         now_ms = visitor.fmt.now_ms
         fields = _suggested_times(event, now_ms) | {"title": event.title.values[event.title.default]}
-        if now_ms < datetime.fromisoformat(event.end_time).timestamp() * 1000:
+        if not is_reached(event.end, now_ms):
             fields["messages"] = "1"
         return await self._page(visitor, event, fields)
 
@@ -103,6 +104,8 @@ class CopyPages:
 
 
 def _suggested_times(event: EventOut, now_ms: int) -> Fields:
+    if event.undated:
+        return {"begins": "", "ends": ""}
     starts, ends = next_times((event.days[0] if event.days else event).starts_at, event.ends_at, now_ms)
     return {"begins": f"{starts:%Y-%m-%dT%H:%M}", "ends": f"{ends:%Y-%m-%dT%H:%M}"}
 

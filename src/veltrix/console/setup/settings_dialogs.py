@@ -23,6 +23,7 @@ from veltrix.console.setup.event_patches import REMINDER_PREFIX
 from veltrix.domain import limits
 from veltrix.domain.events.event import SETTINGS, QuestionKind
 from veltrix.domain.events.settings import Setting
+from veltrix.domain.events.times import UnknownTime
 from veltrix.domain.money.refunds import cap_refund_deadlines
 from veltrix.domain.orders.registration import PromisedRefund
 from veltrix.formatting.number_parsing import whole_number
@@ -249,9 +250,9 @@ class DialogView:
 
     def refund_preview(self) -> str:
         """Return the refund terms as buyers will see them; empty if there are none or a number is invalid."""
-        if not (self.is_paid and self._fields.get("returning")):
+        starts_ms = self._event.start
+        if isinstance(starts_ms, UnknownTime) or not (self.is_paid and self._fields.get("returning")):
             return ""
-        starts_ms = round(datetime.fromisoformat(self._event.start_time).timestamp() * 1000)
         steps = refund_steps(self._fields)
         deadline_hours = parse_cancellation_deadline(self._fields) or 0
         numbers = [deadline_hours, *(value for step in steps for value in step.values())]

@@ -209,7 +209,8 @@ class SettingsSummary:
 
     def _describe_retention(self) -> str:
         event = self._event
-        if event.answers_kept_days is None:
+        if event.answers_kept_days is None or event.postponed_at:
             return self._sentences.say("answers_kept")
-        day = (datetime.fromisoformat(event.end_time) + timedelta(days=event.answers_kept_days)).date()
+        end = event.changed_at if event.undated else event.end_time  # its last change is the cancellation
+        day = (datetime.fromisoformat(end) + timedelta(days=event.answers_kept_days)).date()
         return self._sentences.say("answers_deleted", day=self._visitor.fmt.day(day, event.time_zone))

@@ -33,6 +33,7 @@ from veltrix.console.tickets.slot_forms import (
 )
 from veltrix.console.tickets.slot_times import RowTimes, convert_legacy_times, row_times
 from veltrix.domain import limits
+from veltrix.domain.events.times import is_reached
 from veltrix.domain.identifiers import SERIES
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
@@ -192,7 +193,7 @@ def _slots_to_cancel(visitor: Visitor, event: EventOut, row: SlotRowView, slot_k
     if slot_key:
         return [slot for slot in row.slots if slot.key == slot_key]
     now_ms = visitor.fmt.now_ms if _can_have_bookings(event) else 0
-    return [slot for slot in row.slots if now_ms < (parse_instant(slot.end_time) or 0)] or row.slots
+    return [slot for slot in row.slots if not is_reached(event.actual(slot.end_time), now_ms)] or row.slots
 
 
 async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields: Fields) -> None:
@@ -263,7 +264,7 @@ async def _form(
     visitor: Visitor, event: EventOut, row: SlotRowView | None, fields: Fields, problem: Problem | None = None
 ) -> HttpResponse:
     days = [
-        (day.key, visitor.fmt.day(day.starts_at, event.time_zone, weekday=True))
+        (day.key, visitor.fmt.day(event.actual(day.starts_at), event.time_zone, weekday=True))
         for day in event.days
         if not day.cancelled
     ]

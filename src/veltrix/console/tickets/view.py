@@ -136,7 +136,7 @@ class TicketsView:
             self._unavailable_options.add("days")
         self._locked_keys = code_protected_keys(event)
         self.days = {
-            day.key: self._fmt.day(day.starts_at, event.time_zone, weekday=True, short=True)
+            day.key: self._fmt.day(event.actual(day.starts_at), event.time_zone, weekday=True, short=True)
             for day in event.days
         }
         self.areas = area_names(event, visitor.text["seating"]["areas"])

@@ -13,9 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import date, timedelta
 from enum import StrEnum
-from functools import lru_cache
 from itertools import pairwise
 from typing import Final
 
@@ -29,6 +27,9 @@ from veltrix.domain.events.access_codes import CodeBatch as CodeBatch
 from veltrix.domain.events.access_codes import Discount as Discount
 from veltrix.domain.events.access_codes import DiscountKind as DiscountKind
 from veltrix.domain.events.change_aspects import ChangeAspect
+from veltrix.domain.events.days import Day as Day
+from veltrix.domain.events.days import DayRefund as DayRefund
+from veltrix.domain.events.days import admission_windows
 from veltrix.domain.events.local_times import end_ms, instant_ms
 from veltrix.domain.events.programme import ProgrammeItem as ProgrammeItem
 from veltrix.domain.events.programme import SlotRow
@@ -45,6 +46,7 @@ from veltrix.domain.events.terms import QuantityDiscount, RefundCutoff
 from veltrix.domain.events.terms import RefundStep as RefundStep
 from veltrix.domain.events.terms import UnpaidLimit as UnpaidLimit
 from veltrix.domain.events.text import Text as Text
+from veltrix.domain.events.times import Abandonment, EventTime, UnknownTime, is_reached
 from veltrix.domain.events.window import Window as Window
 
 _HOUR_MS = 3_600_000
@@ -217,34 +219,6 @@ class CheckInList:
         return not self.categories or not set(self.categories).isdisjoint(categories)
 
 
-@dataclass(frozen=True, slots=True)
-class DayRefund:
-    """A refund of a cancelled day's share of the price, for tickets bought by `before_ms` (log time)."""
-
-    before_ms: int
-    follows_slots: bool = field(default=False, metadata=ADDED_LATER)
-    """Whether tickets with an entry time on another day are excluded."""
-
-
-@dataclass(frozen=True, slots=True)
-class Day:
-    """One of an event's days, such as an evening of a course. Its `key` is also that of its check-in list.
-    `moved_from` is its local start before the last `MoveDay`."""
-
-    key: str
-    starts_local: str
-    ends_local: str
-    cancelled: bool = False
-    moved_from: str | None = None
-    refund: DayRefund | None = None
-
-    def starts_ms(self, zone: str) -> int:
-        return instant_ms(self.starts_local, zone)
-
-    def ends_ms(self, zone: str) -> int:
-        return end_ms(self.starts_local, self.ends_local, zone)
-
-
 class SeriesAnnouncement(StrEnum):
     """News that a series announces once for all its occurrences: the last change, or a cancellation."""
 
@@ -355,6 +329,8 @@ class EventSpec:
     """Whether an addition to a paid invoice gets an invoice of its own."""
     refund_cutoffs: tuple[RefundCutoff, ...] = field(default=(), metadata=ADDED_LATER)
     """Set only by the rules."""
+    abandoned: Abandonment | None = field(default=None, metadata=ADDED_LATER)
+    """Replaces `postponed_ms` when a postponed event is cancelled. Set only by the rules."""
 
     @property
     def has_unique_contacts(self) -> bool:
@@ -475,7 +451,7 @@ class EventSpec:
         days = self.scheduled_days()
         day_lists = [
             replace(custom_lists.get(day.key) or CheckInList(day.key, _date_as_text(day)), window=window)
-            for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True)
+            for day, window in zip(days, admission_windows(days, self.time_zone), strict=True)
         ]
         return (
             *day_lists,
@@ -492,8 +468,15 @@ class EventSpec:
 
     def coming_days(self, now_ms: int) -> tuple[Day, ...]:
         """The days that are neither cancelled nor over."""
-        now_ms = self.schedule_time_ms(now_ms)
-        return tuple(day for day in self.scheduled_days() if now_ms < day.ends_ms(self.time_zone))
+        return tuple(day for day in self.scheduled_days() if not is_reached(self.ends_ms(day), now_ms))
+
+    def held_days(self) -> tuple[Day, ...]:
+        """The days that took place before a postponement."""
+        return tuple(day for day in self.scheduled_days() if day.took_place)
+
+    def remainder(self) -> EventSpec:
+        """The part of the event that a new date applies to: all but the held days."""
+        return self.with_days(day for day in self.days if not day.took_place) if self.held_days() else self
 
     @property
     def price_currency(self) -> str:
@@ -515,13 +498,14 @@ class EventSpec:
 
     def on_day(self, day: Day) -> EventSpec:
         """The event as if it had only this day, for mails and calendars."""
-        return replace(self, starts_local=day.starts_local, ends_local=day.ends_local, days=())
+        spec = self.as_planned() if day.took_place else self
+        return replace(spec, starts_local=day.starts_local, ends_local=day.ends_local, days=())
 
     def current_day(self, now_ms: int) -> Day | None:
         """Return the day whose check-in is open, else the next day, else the last; None without days."""
         days = self.scheduled_days()
-        for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True):
-            if self.schedule_time_ms(now_ms) < (window.closes_ms or 0):
+        for day, window in zip(days, admission_windows(days, self.time_zone), strict=True):
+            if not self.has_date(day) or now_ms < (window.closes_ms or 0):
                 return day
         return days[-1] if days else None
 
@@ -570,55 +554,91 @@ class EventSpec:
         )
 
     def cancellation_deadline_ms(self) -> int | None:
-        """Return the cancellation deadline in ms since the epoch, or None if there is none."""
-        return None if self.returning_until is None else self.starts_ms() - self.returning_until * _HOUR_MS
+        """Return the cancellation deadline, if any, to be compared with `schedule_time_ms`."""
+        hours = self.returning_until
+        return None if hours is None else self.planned_start_ms() - hours * _HOUR_MS
 
     def may_return(self, now_ms: int) -> bool:
         """Whether attendees may give their tickets back now."""
         ends_ms = self.cancellation_deadline_ms()
         return self.returning and (ends_ms is None or self.schedule_time_ms(now_ms) < ends_ms)
 
-    def starts_ms(self) -> int:
-        """The start, ms since the epoch."""
+    @property
+    def undated_since_ms(self) -> int | None:
+        """When the event lost its date, even if it was cancelled since."""
+        return self.abandoned.postponed_ms if self.abandoned else self.postponed_ms
+
+    def has_date(self, day: Day | None = None) -> bool:
+        """Whether it is known when the whole event, or this day, takes place."""
+        return not self.undated_since_ms or (day is not None and day.took_place)
+
+    def as_planned(self) -> EventSpec:
+        """The event as if it had not been postponed."""
+        return self if self.has_date() else replace(self, postponed_ms=None, abandoned=None)
+
+    def starts_ms(self, day: Day | None = None) -> EventTime:
+        """The start of the event or of a day. A paused course has started with its first held day."""
+        if day is None and not self.has_date():
+            day = next(iter(self.held_days()), None)
+        at_ms = day.planned_start_ms(self.time_zone) if day else self.planned_start_ms()
+        return at_ms if self.has_date(day) else UnknownTime(at_ms)
+
+    def ends_ms(self, day: Day | None = None) -> EventTime:
+        """The end of the event or of a day."""
+        at_ms = day.planned_end_ms(self.time_zone) if day else self.planned_end_ms()
+        return at_ms if self.has_date(day) else UnknownTime(at_ms)
+
+    def planned_start_ms(self) -> int:
+        """The stored start, which may be abandoned: see `times.py`."""
         return instant_ms(self.starts_local, self.time_zone)
 
-    def ends_ms(self) -> int:
-        """The end, ms since the epoch."""
+    def planned_end_ms(self) -> int:
+        """The stored end, which may be abandoned."""
         last_days = self.scheduled_days()[-1:] if self.days else ()
         starts_local = last_days[0].starts_local if last_days else self.starts_local
         return end_ms(starts_local, self.ends_local, self.time_zone)
 
     def schedule_time_ms(self, now_ms: int) -> int:
-        """Return the time to compare with the event's times. A postponement stops it before the start."""
-        return min(now_ms, self.postponed_ms, self.starts_ms() - 1) if self.postponed_ms else now_ms
+        """Return the time to compare with deadlines that count from the planned start.
+
+        A postponement stops this clock, and does so before the start unless a day was held.
+        """
+        start = self.starts_ms()
+        now_ms = min(now_ms, self.undated_since_ms or now_ms)
+        return min(now_ms, start.abandoned_ms - 1) if isinstance(start, UnknownTime) else now_ms
 
     def has_begun(self, now_ms: int) -> bool:
-        return self.starts_ms() <= self.schedule_time_ms(now_ms)
+        return is_reached(self.starts_ms(), now_ms)
 
     def has_ended(self, now_ms: int) -> bool:
-        return self.effective_end_ms() <= now_ms
+        return is_reached(self.ends_ms(), now_ms)
 
     def effective_end_ms(self) -> int:
-        """Return the end that limits deadlines and ends the event, which a postponed event never reaches."""
-        return limits.CLOCK_MAX_MS if self.postponed_ms else self.ends_ms()
+        """Return the end that limits deadlines, and from which retention counts.
+
+        A postponed event reaches it only by being cancelled.
+        """
+        if self.abandoned:
+            return self.abandoned.cancelled_ms
+        return limits.CLOCK_MAX_MS if self.postponed_ms else self.planned_end_ms()
 
     def last_start_ms(self) -> int:
         """The start of the last day, or of an event without days. Nobody is reminded after it."""
         days = self.scheduled_days()
-        return days[-1].starts_ms(self.time_zone) if days else self.starts_ms()
+        return days[-1].planned_start_ms(self.time_zone) if days else self.planned_start_ms()
 
     def reminders_ms(self) -> list[int]:
         """When reminders are sent, sorted, ms since the epoch. Each day after the first gets only the last
         reminder, and not before the previous day is over."""
-        if self.postponed_ms:
+        if not self.has_date():
             return []
         hours = limits.REMINDERS_DEFAULT_H if self.reminders is None else self.reminders
-        starts_ms = self.starts_ms()
+        starts_ms = self.planned_start_ms()
         zone = self.time_zone
         times = sorted(starts_ms - lead_h * _HOUR_MS for lead_h in hours)
         for previous, day in pairwise(self.scheduled_days() if hours else ()):
-            due_ms = max(day.starts_ms(zone) - min(hours) * _HOUR_MS, previous.ends_ms(zone))
-            if due_ms < day.starts_ms(zone):
+            due_ms = max(day.planned_start_ms(zone) - min(hours) * _HOUR_MS, previous.planned_end_ms(zone))
+            if due_ms < day.planned_start_ms(zone):
                 times.append(due_ms)
         return times
 
@@ -628,26 +648,6 @@ SETTINGS: Final = settings_of(EventSpec)
 
 def _date_as_text(day: Day) -> Text:
     return Text("en", {"en": day.starts_local[:10]})
-
-
-@lru_cache(maxsize=64)
-def _admission_windows(days: tuple[Day, ...], zone: str) -> tuple[Window, ...]:
-    """Return each day's check-in window: its calendar date, widened for an early start or a late end.
-
-    Windows never overlap: if Friday ends at 02:00 on Saturday, Saturday's check-in opens only then.
-    """
-    opens, closes = [], []
-    for day in days:
-        start_date = date.fromisoformat(day.starts_local[:10])
-        # The cap avoids an overflow at the end of the year 9999.
-        next_date = min(start_date, date.max - timedelta(days=2)) + timedelta(days=1)
-        early_ms = day.starts_ms(zone) - limits.DAY_ADMISSION_LEAD_H * _HOUR_MS
-        opens.append(min(instant_ms(f"{start_date}T00:00", zone), early_ms))
-        closes.append(max(instant_ms(f"{next_date}T00:00", zone), day.ends_ms(zone)))
-    for index, day in enumerate(days[:-1]):
-        opens[index + 1] = max(opens[index + 1], day.ends_ms(zone))
-        closes[index] = min(closes[index], opens[index + 1])
-    return tuple(map(Window, opens, closes))
 
 
 @dataclass(frozen=True, slots=True)

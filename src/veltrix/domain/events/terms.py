@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from veltrix.domain import limits
 from veltrix.domain.events.settings import ADDED_LATER
 from veltrix.domain.events.text import Text
+from veltrix.domain.events.times import EventTime, is_reached
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,12 +34,12 @@ class BankTransfer:
     instructions: Text | None = None
     ends_days: int = field(default=0, metadata=ADDED_LATER)
 
-    def offered(self, now_ms: int, starts_ms: int) -> bool:
+    def offered(self, now_ms: int, starts_ms: EventTime) -> bool:
         """Return whether the `ends_days` cut-off is still ahead.
 
         `offers_transfer` additionally checks that the money can arrive in time.
         """
-        return not self.ends_days or now_ms < starts_ms - self.ends_days * limits.DAY_MS
+        return not self.ends_days or not is_reached(starts_ms, now_ms + self.ends_days * limits.DAY_MS)
 
     def due_ms(self, since_ms: int, starts_ms: int) -> int:
         """Return the payment deadline of tickets that are not held: after `days`, but by the event's
@@ -112,3 +113,5 @@ class FullRefund:
 
     until_ms: int
     before_ms: int = 0
+    firm_until_ms: int | None = field(default=None, metadata=ADDED_LATER)
+    """Set for an automatic offer, which an earlier start shortens, but not to before this time."""

@@ -46,7 +46,7 @@ def announced_changes(
             has_registrations,
             redacted_note,
             old_spec.time_zone,
-            *_times(old_spec.day(day) or old_spec),
+            *_times(old_spec.day(day) or old_spec.remainder()),
             old_spec.venue,
             day,
             ends_postponement=bool(old_spec.postponed_ms) and not spec.postponed_ms,
@@ -76,17 +76,20 @@ def previous_times(event: Event, spec: EventSpec) -> tuple[PreviousTime, ...]:
         if old.get(key, new[key]) != new[key]  # a newly added day has not moved
     }
     for key, pairs in compared_slots(event.spec, spec):
-        if any(old_slot.times_ms != new_slot.times_ms for old_slot, new_slot in pairs):
+        if any(old_slot.planned_times_ms != new_slot.planned_times_ms for old_slot, new_slot in pairs):
             first, *others = (old_slot for old_slot, _ in pairs)
-            offsets_ms = tuple(slot.starts_ms - first.starts_ms for slot in others)
-            moved[key] = PreviousTime(key, event.version + 1, *first.times_ms, offsets_ms)
+            offsets_ms = tuple(slot.planned_start_ms - first.planned_start_ms for slot in others)
+            moved[key] = PreviousTime(key, event.version + 1, *first.planned_times_ms, offsets_ms)
     keys = {*new, *(row.key for row in spec.slot_rows)}
     # Earlier moves are kept as long as their day or row exists and has not moved again.
     return tuple(({time.key: time for time in event.moves.previous if time.key in keys} | moved).values())
 
 
 def _day_periods(spec: EventSpec) -> dict[str, tuple[int, int]]:
-    return {day.key: (day.starts_ms(spec.time_zone), day.ends_ms(spec.time_zone)) for day in spec.days}
+    return {
+        day.key: (day.planned_start_ms(spec.time_zone), day.planned_end_ms(spec.time_zone))
+        for day in spec.days
+    }
 
 
 class ScheduleMove(NamedTuple):
@@ -115,7 +118,9 @@ def schedule_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int
 def _previous_offset_ms(time: PreviousTime, slot: Slot) -> int:
     """How long after slot 1 the slot began before the move. A slot that was added since has not moved."""
     if time.offsets_ms:
-        return dict(enumerate((0, *time.offsets_ms), 1)).get(slot.number, slot.starts_ms - time.starts_ms)
+        return dict(enumerate((0, *time.offsets_ms), 1)).get(
+            slot.number, slot.planned_start_ms - time.starts_ms
+        )
     return (slot.row.position(slot.number) - slot.row.position(1)) * (time.ends_ms - time.starts_ms)
 
 

@@ -42,7 +42,9 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
     now_ms = new.decided_ms
     lead_ms = (new.payment and new.payment.lead_ms) or 0
     # The old deadlines count from the old start minus the old lead. Shifted, they count from the new start.
-    shift_ms = 0 if lead_ms else target.starts_ms() - old_spec.starts_ms() + (old.payment.lead_ms or 0)
+    shift_ms = (
+        0 if lead_ms else target.planned_start_ms() - old_spec.planned_start_ms() + (old.payment.lead_ms or 0)
+    )
     old_terms = best_refund_terms(old_spec, old)
     # This is empty if nothing was promised at purchase.
     promised = [
@@ -66,7 +68,7 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
         )
     ]
     return MovedTerms(
-        cap_refund_deadlines(best_steps(promised), target.starts_ms()) or UNSET,
+        cap_refund_deadlines(best_steps(promised), target.planned_start_ms()) or UNSET,
         lead_ms or UNSET,
         tuple(_extend_discount(discount, type_pairs) for discount in old.payment.discounts or ()) or UNSET,
     )

@@ -21,6 +21,7 @@ from veltrix.domain.codes import find_code, locked_ticket_types
 from veltrix.domain.commands import Register
 from veltrix.domain.events.event import AccessCode, EventSpec, TicketType
 from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.events.times import is_reached
 from veltrix.domain.money.refunds import part_minor, refund_minor
 from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.orders.payment import GroupPrice
@@ -211,13 +212,11 @@ def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> Ticket
         return ticket_type
     # When each day stops being charged. A purchase at exactly `before_ms` still gets the refund, hence + 1.
     ends_ms = [
-        min(day.ends_ms(spec.time_zone), day.refund.before_ms + 1)
-        if day.refund
-        else day.ends_ms(spec.time_zone)
+        min(day.planned_end_ms(spec.time_zone), day.refund.before_ms + 1) if day.refund else spec.ends_ms(day)
         for day in spec.days
         if (day.refund or not day.cancelled) and spec.day_admits(day.key, (ticket_type.key,))
     ]
-    missed = sum(end_ms <= spec.schedule_time_ms(bought_ms) for end_ms in ends_ms)
+    missed = sum(is_reached(end_ms, spec.schedule_time_ms(bought_ms)) for end_ms in ends_ms)
     if missed == len(ends_ms):
         return ticket_type
     missed_minor = part_minor(ticket_type.price_minor, missed, len(ends_ms), ticket_type.currency)

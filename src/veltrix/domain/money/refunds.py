@@ -17,6 +17,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.terms import RefundCutoff
+from veltrix.domain.events.times import UnknownTime
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.orders.registration import (
     PromisedRefund,
@@ -42,7 +43,7 @@ class Course(NamedTuple):
     @classmethod
     def beginning_with(cls, first: EventSpec) -> Course:
         """The course with this first occurrence."""
-        return cls(first.starts_ms(), course_returns_ms(first))
+        return cls(first.planned_start_ms(), course_returns_ms(first))
 
 
 def current_refund_terms(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...]:
@@ -53,7 +54,7 @@ def current_refund_terms(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRef
     """
     if not spec.returning or not spec.refund_steps:
         return ()
-    starts_ms = spec.starts_ms()
+    starts_ms = spec.planned_start_ms()
     cancel_until_ms = spec.cancellation_deadline_ms()
     promised: list[PromisedRefund] = []
     for step in spec.refund_steps:
@@ -70,13 +71,15 @@ def _current_terms_for(spec: EventSpec, registration: Registration) -> tuple[Pro
     steps = current_refund_terms(spec, (registration.payment and registration.payment.lead_ms) or 0)
     for cutoff in spec.refund_cutoffs:
         if bought_ms(registration) <= cutoff.at_ms:
-            steps = tuple(step for step in steps if spec.starts_ms() - step.until_ms < cutoff.left_ms)
+            steps = tuple(step for step in steps if spec.planned_start_ms() - step.until_ms < cutoff.left_ms)
     return steps
 
 
 def with_refund_cutoff(before: EventSpec, after: EventSpec, now_ms: int) -> EventSpec:
     """Return the changed settings with a further cutoff, if the change could restore a lapsed refund."""
-    left_ms, new_left_ms = (spec.starts_ms() - spec.schedule_time_ms(now_ms) for spec in (before, after))
+    left_ms, new_left_ms = (
+        spec.planned_start_ms() - spec.schedule_time_ms(now_ms) for spec in (before, after)
+    )
     if new_left_ms <= left_ms or not current_refund_terms(before):
         return after
     cutoffs = (*before.refund_cutoffs, RefundCutoff(now_ms, left_ms))
@@ -88,7 +91,11 @@ def course_returns_ms(first: EventSpec) -> int:
     cancel_until_ms = first.cancellation_deadline_ms()
     if not first.returning:
         return 0
-    return first.starts_ms() if cancel_until_ms is None else min(cancel_until_ms, first.starts_ms())
+    return (
+        first.planned_start_ms()
+        if cancel_until_ms is None
+        else min(cancel_until_ms, first.planned_start_ms())
+    )
 
 
 def cap_refund_deadlines(promised: Sequence[PromisedRefund], last_ms: int) -> tuple[PromisedRefund, ...]:
@@ -114,11 +121,9 @@ def usable_terms(spec: EventSpec, registration: Registration) -> tuple[PromisedR
 
     The deadlines of a postponed event are unknown.
     """
-    return (
-        ()
-        if spec.postponed_ms
-        else cap_refund_deadlines(best_refund_terms(spec, registration), spec.ends_ms())
-    )
+    if isinstance(spec.starts_ms(), UnknownTime):
+        return ()
+    return cap_refund_deadlines(best_refund_terms(spec, registration), spec.effective_end_ms())
 
 
 def best_steps(steps: Sequence[PromisedRefund]) -> tuple[PromisedRefund, ...]:
@@ -142,7 +147,7 @@ def cancellation_refund_percent(spec: EventSpec, registration: Registration, now
     """
     if has_full_refund_offer(spec, registration, now_ms):
         return _FULL_PERCENT
-    now_ms = min(now_ms, spec.postponed_ms or now_ms)
+    now_ms = min(now_ms, spec.undated_since_ms or now_ms)
     current_percent = refund_percent_at(_current_terms_for(spec, registration), now_ms)
     if registration.payment is UNSET or registration.payment.promised is UNSET:
         return _FULL_PERCENT if current_percent == _FULL_PERCENT else None

@@ -16,7 +16,7 @@ def offers_transfer(spec: EventSpec, now_ms: int) -> bool:
     transfer = spec.payment.transfer if spec.payment else None
     # `ends_days` is the organizer's cut-off for transfers, in days before the event.
     if transfer is None or (
-        transfer.ends_days and not transfer.offered(spec.schedule_time_ms(now_ms), spec.starts_ms())
+        transfer.ends_days and not transfer.offered(spec.schedule_time_ms(now_ms), spec.planned_start_ms())
     ):
         return False
     return not spec.transfers_in_time or now_ms + limits.TRANSFER_TAKES_MS <= _must_arrive_ms(spec, now_ms)
@@ -50,8 +50,7 @@ def _must_arrive_ms(spec: EventSpec, now_ms: int) -> int:
     If an event with several days has begun, return the start of its first day that a transfer can still
     reach.
     """
-    has_begun = spec.starts_ms() <= now_ms
-    return _next_start_ms(spec, now_ms + limits.TRANSFER_TAKES_MS if has_begun else now_ms)
+    return _next_start_ms(spec, now_ms + limits.TRANSFER_TAKES_MS if spec.has_begun(now_ms) else now_ms)
 
 
 def _next_start_ms(spec: EventSpec, from_ms: int) -> int:
@@ -59,7 +58,7 @@ def _next_start_ms(spec: EventSpec, from_ms: int) -> int:
 
     For an event that is postponed or only sells multi-visit passes, return its effective end instead.
     """
-    if spec.sells_passes or spec.postponed_ms:
+    if spec.sells_passes or not spec.has_date():
         return spec.effective_end_ms()
-    starts_ms = (day.starts_ms(spec.time_zone) for day in spec.scheduled_days())
-    return next((start_ms for start_ms in starts_ms if start_ms >= from_ms), spec.starts_ms())
+    starts_ms = (day.planned_start_ms(spec.time_zone) for day in spec.scheduled_days())
+    return next((start_ms for start_ms in starts_ms if start_ms >= from_ms), spec.planned_start_ms())

@@ -298,7 +298,7 @@ def payment_method_refusal(context: Context, body: Register) -> StepResult | Non
 
 def _may_transfer_late(context: Context, body: Register) -> bool:
     """Whether a bank transfer may arrive late, which is allowed for organizers and rebooked orders."""
-    spec = context.event.spec
+    spec = context.timed_spec
     transfer = spec.payment.transfer if spec.payment and body.payment is PaymentMethod.TRANSFER else None
     # `body.order` is set if an existing order is rebooked from another date.
     is_purchase = context.enforces(Policy.TRANSFER_CALENDAR) and body.order is UNSET

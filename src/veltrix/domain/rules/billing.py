@@ -211,5 +211,5 @@ def _lines_of(event: Event, charge: TicketCharge, slot: Slot | None, language: s
         )
     if slot is None or ticket_type.addon_to is None:
         return lines
-    day = local_time(slot.starts_ms, event.spec.time_zone).partition("T")[0]
+    day = local_time(slot.planned_start_ms, event.spec.time_zone).partition("T")[0]
     return [replace(line, slot_day=day) for line in lines]

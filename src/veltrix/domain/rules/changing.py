@@ -20,6 +20,7 @@ from veltrix.domain.codes import is_invitation_used
 from veltrix.domain.commands import AddTicket, ChangeAnswers, DataDifference, Move
 from veltrix.domain.events.event import AccessCode, Event, TicketType
 from veltrix.domain.events.programme import split_ticket_kind_key, ticket_kind_key
+from veltrix.domain.events.times import is_reached
 from veltrix.domain.facts import PRIVATE_CHANGE, TICKET_ADDED, TICKET_CLAIMED, FactKind
 from veltrix.domain.money.allocation import rates_of, settle
 from veltrix.domain.money.day_refunds import record_refunded_days
@@ -181,7 +182,7 @@ def _kind_after_move(
 
     Only the organizer can move a ticket out of a slot that has begun.
     """
-    current_slot = find_slot(context.event.spec, ticket.slot)
+    current_slot = find_slot(context.timed_spec, ticket.slot)
     if requested_slot in (UNSET, ticket.slot) and (
         type_key == ticket.category or (current_slot and type_key in current_slot.row.categories)
     ):
@@ -190,7 +191,7 @@ def _kind_after_move(
         context.by_registrant
         and current_slot
         and ticket.has_place
-        and current_slot.starts_ms <= context.now_ms
+        and is_reached(current_slot.starts_ms, context.now_ms)
     ):
         return refused(Refusal.SLOT_NOT_OFFERED, f"slot {current_slot.key!r} has begun")
     slot = chosen_slot(context, type_key, requested_slot)

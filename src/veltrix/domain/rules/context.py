@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.commands import Envelope, Register
-from veltrix.domain.events.event import Event
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
@@ -42,6 +42,11 @@ class Context:
     def has(self, fix: Fix) -> bool:
         """Return whether the active rules version includes this change of behaviour."""
         return self.state.rules_version >= fix.since
+
+    @property
+    def timed_spec(self) -> EventSpec:
+        """The event's settings, for the rules whose earlier versions overlook a postponement."""
+        return self.event.spec if self.has(Fix.UNKNOWN_TIMES) else self.event.spec.as_planned()
 
     @property
     def counts_donations(self) -> bool:

@@ -18,6 +18,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.times import known_or
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.transfer_calendar import grace_end_ms
 from veltrix.domain.money.unpaid import is_provisional
@@ -146,9 +147,9 @@ def forget_missed_deadlines(after: Registration) -> None:
 def overdue_until_ms(spec: EventSpec, registration: Registration, addon: Ticket | None = None) -> int:
     """Until when the registration's hold, or that of one add-on, continues as overdue; 0 if it does not."""
     payment = payment_of(registration)
-    postponed_until_ms = spec.postponed_ms and (registration.hold_deadline_ms or 0) + limits.POSTPONED_HOLD_MS
+    postponed_until_ms = (registration.hold_deadline_ms or 0) + limits.POSTPONED_HOLD_MS
     if payment.questions:  # bank payments that the organizer has yet to assign may belong to it
-        return postponed_until_ms or spec.ends_ms()
+        return known_or(spec.ends_ms(), postponed_until_ms)
     if registration.status is RegistrationStatus.HELD:
         nearly_paid = _is_nearly_paid(
             registration.spendable_minor(), total_without_held_addons_minor(registration)
@@ -156,7 +157,7 @@ def overdue_until_ms(spec: EventSpec, registration: Registration, addon: Ticket 
     else:
         numbers = _nearly_paid_addons(registration)
         nearly_paid = bool(numbers) if addon is None else addon.number in numbers
-    return (postponed_until_ms or spec.starts_ms()) if nearly_paid else 0
+    return known_or(spec.starts_ms(), postponed_until_ms) if nearly_paid else 0
 
 
 def _is_nearly_paid(paid_minor: int, price_minor: int) -> bool:

@@ -30,6 +30,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.draws.model import Draw, DrawPhase
 from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventStatus, FullRefund, TicketType
+from veltrix.domain.events.times import Abandonment
 from veltrix.domain.facts import (
     DRAW_TIME_CHANGED,
     MOVED_SLOT_ROW_PREFIX,
@@ -90,7 +91,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
     comma-separated list of what changed, such as "title,venue".
     """
     event = context.event
-    spec = replace(body.spec, refund_cutoffs=event.spec.refund_cutoffs)
+    spec = replace(body.spec, refund_cutoffs=event.spec.refund_cutoffs, abandoned=event.spec.abandoned)
     if event.version != body.if_version and not (
         body.rescheduling and _has_only_automatic_change(event, body.if_version)
     ):
@@ -312,6 +313,8 @@ def cancel_event(context: Context, body: CancelEvent) -> StepResult:
     if not may_cancel_ended and (refusal := finished_refusal(context.event)):
         return refusal
     spec = replace(context.event.spec, postponed_ms=None)
+    if (postponed_ms := context.event.spec.postponed_ms) and context.has(Fix.UNKNOWN_TIMES):
+        spec = replace(spec, abandoned=Abandonment(postponed_ms, context.now_ms))
     after = next_event_version(context, spec=spec, status=EventStatus.CANCELLED)
     return accepted(context.event_fact(FactKind.EVENT_CANCELLED, after))
 
@@ -331,9 +334,9 @@ def end_event(context: Context, body: EndEvent) -> StepResult:
     if not event.spec.has_ended(context.now_ms):
         detail = f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
         return refused(Refusal.NOT_ENDED_YET, detail)
-    if context.now_ms < (spec := spec_covering_slots(context, event.spec)).ends_ms():
+    if context.now_ms < (spec := spec_covering_slots(context, event.spec)).planned_end_ms():
         changed = f"{_changed_fields(event.spec, spec)},{SILENT_CHANGE}"
-        moves = replace(event.moves, extended_from_ms=event.spec.ends_ms())
+        moves = replace(event.moves, extended_from_ms=event.spec.planned_end_ms())
         after = next_event_version(context, spec=spec, moves=moves)
         return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
     after = next_event_version(context, status=EventStatus.ENDED)
@@ -369,8 +372,10 @@ def remind(context: Context, body: Remind) -> StepResult:
     if due_ms is None or not due_ms <= now_ms < spec.last_start_ms():
         return accepted()
     latest_ms = max(at_ms for at_ms in spec.reminders_ms() if at_ms <= now_ms)
-    day = next((day for day in spec.scheduled_days() if latest_ms < day.starts_ms(spec.time_zone)), None)
-    reason = day.key if day is not None and now_ms < day.starts_ms(spec.time_zone) else None
+    day = next(
+        (day for day in spec.scheduled_days() if latest_ms < day.planned_start_ms(spec.time_zone)), None
+    )
+    reason = day.key if day is not None and now_ms < day.planned_start_ms(spec.time_zone) else None
     after = next_event_version(context, reminded_ms=now_ms)
     return accepted(context.event_fact(FactKind.EVENT_REMINDED, after, reason=reason))
 
@@ -398,7 +403,11 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
         return refused(Refusal.EVENT_POSTPONED, "the event needs a new date")
     if isinstance(spec, Fault):
         return refused(Refusal.INVALID_CHANGE, recorded(spec))
-    if spec.payment is not None and spec.starts_ms() != event.spec.starts_ms() and has_registrations(context):
+    if (
+        spec.payment is not None
+        and spec.planned_start_ms() != event.spec.planned_start_ms()
+        and has_registrations(context)
+    ):
         spec = with_full_refund(spec, context.now_ms)
     # Time slots move with their day, unless that would cause validation errors.
     if context.has(Fix.RESCHEDULING) and not check_spec(shifted_spec := with_slots_shifted(event.spec, spec)):
@@ -427,7 +436,7 @@ def with_changed_day(
     if changed_day == day:
         return spec
     days = [changed_day if other is day else other for other in spec.days]
-    changed_spec = spec.with_days(sorted(days, key=lambda other: other.starts_ms(spec.time_zone)))
+    changed_spec = spec.with_days(sorted(days, key=lambda other: other.planned_start_ms(spec.time_zone)))
     return next(iter(check_spec(changed_spec)), changed_spec)
 
 
@@ -438,14 +447,16 @@ def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | F
         return Fault("starts_local", "day_is_cancelled")
     if moved == day:
         return day
-    if day.ends_ms(zone) <= now_ms:
+    if day.planned_end_ms(zone) <= now_ms:
         return Fault("starts_local", "day_is_over")
     if fault := next(check_period("", moved, zone), None):
         return fault
-    if moved.ends_ms(zone) <= now_ms:
+    if moved.planned_end_ms(zone) <= now_ms:
         return Fault("ends_local", "past")
     for other in spec.scheduled_days():
-        overlaps = other.starts_ms(zone) < moved.ends_ms(zone) and moved.starts_ms(zone) < other.ends_ms(zone)
+        overlaps = other.planned_start_ms(zone) < moved.planned_end_ms(zone) and moved.planned_start_ms(
+            zone
+        ) < other.planned_end_ms(zone)
         if overlaps and other is not day:
             return Fault("starts_local", "day_overlap", {"local_time": other.starts_local})
     return replace(moved, moved_from=day.starts_local)
@@ -460,7 +471,7 @@ def _cancelled_day(day: Day, body: CancelDay, refund: DayRefund) -> Day | Fault:
 
 def full_refund_until_ms(spec: EventSpec, now_ms: int) -> int:
     until_ms = now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS
-    return until_ms if spec.postponed_ms else min(until_ms, spec.starts_ms())
+    return until_ms if spec.postponed_ms else min(until_ms, spec.planned_start_ms())
 
 
 def with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:

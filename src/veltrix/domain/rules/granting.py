@@ -130,7 +130,7 @@ def _codes_have_uses_left(event: EventState, order: Registration) -> bool:
     return True
 
 
-def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
+def promotions(version: int, event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
     """Return up to `most` waitlist changes. Lapsed tickets are removed first, so that they block nobody.
 
     `offering` means that seats have just become free, so any waiting order that fits may take them.
@@ -143,6 +143,7 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
         now_ms,
         most,
         offering=offering,
+        as_planned=version < Fix.UNKNOWN_TIMES.since,
         readmit=lambda after: _keep_usable_tickets(
             event, after, after.tickets_and_donations(), now_ms, SalesChannel.WAITLIST
         ),

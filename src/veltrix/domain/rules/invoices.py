@@ -24,6 +24,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, IssueInvoice
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.times import known_or
 from veltrix.domain.facts import INVOICE_ISSUED, PAYMENT_REVERSED, Fact, FactKind
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.day_refunds import refunded_days
@@ -426,7 +427,7 @@ def _due_ms(spec: EventSpec, registration: Registration, now_ms: int) -> int | N
     if registration.payment is UNSET or registration.payment.method is PaymentMethod.AT_DOOR:
         return None
     transfer = None if spec.payment is None else spec.payment.transfer
-    starts_ms = now_ms + limits.POSTPONED_HOLD_MS if spec.postponed_ms else spec.starts_ms()
+    starts_ms = known_or(spec.starts_ms(), now_ms + limits.POSTPONED_HOLD_MS)
     return max(now_ms, starts_ms) if transfer is None else transfer.due_ms(now_ms, starts_ms)
 
 

@@ -118,7 +118,7 @@ def rules_of(version: int) -> RuleSet:
     cancels_lapsed_tickets = version >= Fix.UNIFORM_SALE_CHECKS.since
     return RuleSet(
         steps,
-        granting.promotions if cancels_lapsed_tickets else waitlist_promotion.promotions,
+        partial(granting.promotions, version) if cancels_lapsed_tickets else waitlist_promotion.promotions,
         partial(posting.complete_fact, version),
         limits,
         preceding_commands=rescheduling.pending_commands,

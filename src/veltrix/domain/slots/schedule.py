@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from veltrix.domain.events.event import CheckInList, Day, EventSpec, TicketType
 from veltrix.domain.events.local_times import local_time
+from veltrix.domain.events.times import is_reached
 from veltrix.domain.orders.registration import AddOnStatus, Registration, Ticket
 from veltrix.domain.slots.timetable import Slot, find_slot
 
@@ -63,14 +64,18 @@ def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket)
 
 def sorted_by_slot(spec: EventSpec, tickets: Iterable[Ticket]) -> list[Ticket]:
     """Sort tickets by the start of their slot. Tickets without a slot come first, in their given order."""
-    return sorted(tickets, key=lambda ticket: slot.starts_ms if (slot := find_slot(spec, ticket.slot)) else 0)
+    return sorted(
+        tickets, key=lambda ticket: slot.planned_start_ms if (slot := find_slot(spec, ticket.slot)) else 0
+    )
 
 
 def slot_entry(spec: EventSpec, ticket: Ticket) -> ScheduleEntry | None:
     if (slot := find_slot(spec, ticket.slot)) is None:
         return None
-    starts, ends = (local_time(at_ms, spec.time_zone) for at_ms in (slot.starts_ms, slot.ends_ms))
-    return ScheduleEntry(Day(slot.key, starts, ends, slot.is_closed), ticket, slot)
+    starts, ends = (local_time(at_ms, spec.time_zone) for at_ms in slot.planned_times_ms)
+    day = spec.day(slot.row.day)
+    took_place = day is not None and day.took_place
+    return ScheduleEntry(Day(slot.key, starts, ends, slot.is_closed, took_place=took_place), ticket, slot)
 
 
 def party_schedule(
@@ -96,7 +101,10 @@ def slots_span(entries: Sequence[ScheduleEntry]) -> Day | None:
         return None
     periods = [entry.period for entry in entries]
     return Day(
-        "", min(period.starts_local for period in periods), max(period.ends_local for period in periods)
+        "",
+        min(period.starts_local for period in periods),
+        max(period.ends_local for period in periods),
+        took_place=all(period.took_place for period in periods),
     )
 
 
@@ -111,6 +119,8 @@ def as_scheduled(spec: EventSpec, entries: Sequence[ScheduleEntry]) -> EventSpec
     days = [day for day in spec.days if day.key in day_keys]
     if len(days) in (0, len(spec.days)):
         return spec
+    if all(day.took_place for day in days):
+        spec = spec.as_planned()
     return replace(spec, starts_local=days[0].starts_local, ends_local=days[-1].ends_local).with_days(days)
 
 
@@ -229,7 +239,7 @@ def stranded_tickets(spec: EventSpec, registration: Registration) -> set[int]:
 
 def has_begun_slot(spec: EventSpec, tickets: Iterable[Ticket], now_ms: int) -> bool:
     slots = (find_slot(spec, ticket.slot) for ticket in tickets if ticket.has_place)
-    return any(slot.starts_ms <= now_ms for slot in slots if slot) and not spec.postponed_ms
+    return any(is_reached(slot.starts_ms, now_ms) for slot in slots if slot)
 
 
 def addons_without_slot(registration: Registration) -> list[Ticket]:

@@ -43,7 +43,7 @@ def extended_to_last_slot(spec: EventSpec) -> EventSpec:
 
 def _last_end(spec: EventSpec, period: Day | EventSpec, day: str | None) -> str:
     """Return the local time at which `period` or its last slot ends, whichever is later."""
-    last_slot_end_ms = candidate_ms = max((slot.ends_ms for slot in outer_slots(spec, day)), default=0)
+    last_slot_end_ms = candidate_ms = max((slot.planned_end_ms for slot in outer_slots(spec, day)), default=0)
     ends_local = period.ends_local
     # A local time cannot name the hour that repeats when clocks go back, so that hour is skipped.
     while end_ms(period.starts_local, ends_local, spec.time_zone) < last_slot_end_ms:
@@ -70,20 +70,22 @@ def extended_to_first_slot(spec: EventSpec) -> EventSpec:
     Other events keep their start, because an early slot, such as a set-up shift, does not change when
     visitors come.
     """
-    if (earliest_ms := _earliest_ms(spec)) == spec.starts_ms() or not has_only_slots(spec):
+    if (earliest_ms := _earliest_ms(spec)) == spec.planned_start_ms() or not has_only_slots(spec):
         return spec
     return replace(spec, starts_local=local_time(earliest_ms, spec.time_zone))
 
 
 def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
     """Extend the event to a newly added earlier slot, unless the same change sets the start."""
-    old_earliest_ms = min([spec.starts_ms(), *(slot.starts_ms for slot in outer_slots(before, day=None))])
+    old_earliest_ms = min(
+        [spec.planned_start_ms(), *(slot.planned_start_ms for slot in outer_slots(before, day=None))]
+    )
     has_earlier_slot = spec.starts_local == before.starts_local and _earliest_ms(spec) < old_earliest_ms
     return extended_to_first_slot(spec) if has_earlier_slot else spec
 
 
 def _earliest_ms(spec: EventSpec) -> int:
-    return min([spec.starts_ms(), *(slot.starts_ms for slot in outer_slots(spec, day=None))])
+    return min([spec.planned_start_ms(), *(slot.planned_start_ms for slot in outer_slots(spec, day=None))])
 
 
 def with_stable_slot_numbers(before: EventSpec, spec: EventSpec) -> EventSpec:
@@ -97,8 +99,8 @@ def with_stable_slot_numbers(before: EventSpec, spec: EventSpec) -> EventSpec:
     def renumbered(item: ProgrammeItem) -> ProgrammeItem:
         if not ((row := item.slots) and (old_item := old_items.get(row.key)) and (old_row := old_item.slots)):
             return item
-        old_numbers = {slot.starts_ms: slot.number for slot in item_slots(before, old_item)}
-        starts_ms = [slot.starts_ms for slot in item_slots(spec, item)]
+        old_numbers = {slot.planned_start_ms: slot.number for slot in item_slots(before, old_item)}
+        starts_ms = [slot.planned_start_ms for slot in item_slots(spec, item)]
         numbering = old_row.numbering
         # Consecutive slots of another length count as moved, even if some of their times coincide.
         is_comparable = row.minutes == old_row.minutes or row.offsets or old_row.offsets

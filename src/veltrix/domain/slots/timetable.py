@@ -17,6 +17,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import Day, EventSpec, Text
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
+from veltrix.domain.events.times import EventTime, UnknownTime, is_reached
 
 _MINUTE_MS: Final = 60_000
 MORNING: Final = "05:00"
@@ -30,27 +31,36 @@ class Slot(NamedTuple):
     title: Text
     row: SlotRow
     number: int
-    starts_ms: int
-    ends_ms: int
+    planned_start_ms: int
+    planned_end_ms: int
     is_closed: bool
+    has_date: bool
+
+    @property
+    def starts_ms(self) -> EventTime:
+        return self.planned_start_ms if self.has_date else UnknownTime(self.planned_start_ms)
+
+    @property
+    def ends_ms(self) -> EventTime:
+        return self.planned_end_ms if self.has_date else UnknownTime(self.planned_end_ms)
 
     @property
     def capacity(self) -> int:
         return 0 if self.is_closed else self.row.capacity
 
     @property
-    def times_ms(self) -> tuple[int, int]:
-        return self.starts_ms, self.ends_ms
+    def planned_times_ms(self) -> tuple[int, int]:
+        return self.planned_start_ms, self.planned_end_ms
 
     def free(self, taken: int) -> int:
         """The places that a new order can get."""
         return 0 if taken and self.row.exclusive else max(0, self.capacity - taken)
 
     def is_on_sale(self, now_ms: int) -> bool:
-        return not self.is_closed and now_ms < self.starts_ms
+        return not self.is_closed and not is_reached(self.starts_ms, now_ms)
 
     def overlaps(self, other: Slot) -> bool:
-        return self.starts_ms < other.ends_ms and other.starts_ms < self.ends_ms
+        return self.planned_start_ms < other.planned_end_ms and other.planned_start_ms < self.planned_end_ms
 
 
 def event_slots(spec: EventSpec, category: str | None = None) -> list[Slot]:
@@ -84,6 +94,7 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
         row.weekdays and slot_date.isoweekday() not in row.weekdays
     )
     first_ms = instant_ms(item_start(spec, item).isoformat(), spec.time_zone)
+    has_date = spec.has_date(day)
     length_ms = row.minutes * _MINUTE_MS
     # A slot's position is its place in time. Its number never changes: after an earlier slot is added to a
     # row of two, the numbers in order of time are 3, 1, 2.
@@ -97,6 +108,7 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
             starts_ms := first_ms + row.offset_minutes(position) * _MINUTE_MS,
             starts_ms + length_ms,
             is_row_closed or number in row.closed,
+            has_date,
         )
         for position, number in positions
     ]
@@ -158,7 +170,9 @@ def moved_rows(before: EventSpec, after: EventSpec) -> list[str]:
     keys = []
     for row_key, pairs in compared_slots(before, after):
         moved = [
-            new.key for old, new in pairs if (old.times_ms, old.row.place) != (new.times_ms, new.row.place)
+            new.key
+            for old, new in pairs
+            if (old.planned_times_ms, old.row.place) != (new.planned_times_ms, new.row.place)
         ]
         keys += [row_key] if len(moved) == len(pairs) else moved
     return keys

@@ -188,7 +188,7 @@ def check_period(prefix: str, period: Day, zone: str) -> Iterator[Fault]:
             parsed_count += 1
             if not 0 <= at_ms <= _INSTANT_MAX_MS:
                 yield Fault(prefix + name, "time_out_of_range", {"given": local})
-    if parsed_count == 2 and period.ends_ms(zone) <= period.starts_ms(zone):
+    if parsed_count == 2 and period.planned_end_ms(zone) <= period.planned_start_ms(zone):
         yield Fault(f"{prefix}ends_local", "ends_before_start")
 
 
@@ -210,8 +210,10 @@ def _check_days(spec: EventSpec) -> Iterator[Fault]:
         return
     scheduled = [(index, day) for index, day in enumerate(days) if not day.cancelled]
     for (_, previous), (index, day) in pairwise(scheduled):
-        if day.starts_ms(zone) < previous.ends_ms(zone):
-            code = "day_order" if day.ends_ms(zone) <= previous.starts_ms(zone) else "day_overlap"
+        if day.planned_start_ms(zone) < previous.planned_end_ms(zone):
+            code = (
+                "day_order" if day.planned_end_ms(zone) <= previous.planned_start_ms(zone) else "day_overlap"
+            )
             yield Fault(f"days.{index}.starts_local", code, {"local_time": previous.starts_local})
     if not scheduled:
         yield Fault("days", "no_day_left")
@@ -484,7 +486,7 @@ def _check_draw(spec: EventSpec) -> Iterator[Fault]:
     if not 1 <= draw.payment_days <= limits.PAYMENT_DAYS_MAX:
         params = {"given": draw.payment_days, "most": limits.PAYMENT_DAYS_MAX}
         yield Fault("draw.payment_days", "outside_one_to", params)
-    if not any(_check_times(spec)) and not 0 <= draw.closes_ms < spec.starts_ms():
+    if not any(_check_times(spec)) and not 0 <= draw.closes_ms < spec.planned_start_ms():
         yield Fault("draw.closes_ms", "draw_after_start")
     if spec.takes_applications:
         yield Fault("draw", "draw_with_approval")

@@ -151,7 +151,7 @@ def _check_expiry(state: _ReplayState, numbered: NumberedFact, before: Registrat
         or numbered.fact.kind is not FactKind.REGISTRATION_EXPIRED
     ):
         return ""
-    if before is None or numbered.log_time_ms >= state.events[numbered.fact.event].starts_ms():
+    if before is None or state.events[numbered.fact.event].has_begun(numbered.log_time_ms):
         return ""
     price_minor = sum(
         ticket.price_minor for ticket in before.seats if ticket.has_place and ticket.held_until_ms is None

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.times import EventTime, is_reached
 from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.slots.timetable import find_slot
 
@@ -27,7 +28,7 @@ def unusable_tickets(
             continue
         if not ends_ms:
             yield f"seat {ticket.number} gains a place although its time is cancelled"
-        elif max(ends_ms) <= now_ms and (ticket.number, ticket.kind) in existing:
+        elif all(is_reached(end, now_ms) for end in ends_ms) and (ticket.number, ticket.kind) in existing:
             yield f"seat {ticket.number} gains a place although its time is over"
 
 
@@ -35,11 +36,11 @@ def _seated_tickets(order: Registration | None) -> list[Ticket]:
     return [ticket for ticket in order.seats if ticket.has_place] if order and order.status in SEATED else []
 
 
-def _ends_ms(spec: EventSpec, ticket: Ticket) -> list[int] | None:
+def _ends_ms(spec: EventSpec, ticket: Ticket) -> list[EventTime] | None:
     """Return the end times of the ticket's uncancelled periods, or None if it is for the whole event."""
     if slot := find_slot(spec, ticket.slot):
         return [] if slot.is_closed else [slot.ends_ms]
     ticket_type = spec.ticket_type(ticket.category)
     if ticket_type is None or not ticket_type.valid_days:
         return None
-    return [day.ends_ms(spec.time_zone) for day in spec.scheduled_days() if day.key in ticket_type.valid_days]
+    return [spec.ends_ms(day) for day in spec.scheduled_days() if day.key in ticket_type.valid_days]

@@ -221,7 +221,7 @@ def _event_lines(
         cancelled,
         title,
         venue,
-        (spec.starts_ms(), spec.ends_ms()),
+        (spec.planned_start_ms(), spec.planned_end_ms()),
         organizer,
         page_url,
         join_url,

@@ -26,12 +26,11 @@ from veltrix.domain.slots.schedule import ScheduleEntry
 from veltrix.formatting.event_changes import change_text, slot_move_lines
 from veltrix.formatting.formats import (
     NO_BREAK,
+    format_event_span,
     format_instant,
     format_iso_local,
     format_local_datetime,
-    format_time_span,
     language_of,
-    postponed_text,
     written_language,
     zone_label,
 )
@@ -375,12 +374,10 @@ class PreparedTemplate:
 
     def _time_values(self) -> dict[str, object]:
         spec = self._shown_spec
-        when = spec.starts_ms(), spec.ends_ms(), spec.time_zone
+        when = spec.planned_start_ms(), spec.planned_end_ms(), spec.time_zone
         starts, ends = format_iso_local(when[0], spec.time_zone), format_iso_local(when[1], spec.time_zone)
         return {
-            "when": postponed_text(self.language)
-            if spec.postponed_ms
-            else format_time_span(*when, self.language),
+            "when": format_event_span(spec, self.language),
             "zone": zone_label(*when),
             "date": starts[:10],
             "time": starts[11:16],
@@ -393,7 +390,7 @@ class PreparedTemplate:
         day = self._day
         is_moved = variant.kind is NoticeKind.DAY_MOVED and variant.moved_from
         return {
-            "day_date": "" if day is None else self._fmt.day(day.starts_local, spec.time_zone),
+            "day_date": "" if day is None else self._fmt.day(spec.starts_ms(day), spec.time_zone),
             "moved_from": self._format_local_time(variant.moved_from) if is_moved else "",
             "is_later_day": day is not None and day.starts_local != spec.starts_local,
             "day_is_refunded": day is not None and day.refund is not None,

@@ -230,7 +230,7 @@ class TemplatePreviews:
             email=address,
             registration=_SAMPLE_REGISTRATION_ID,
             link=f"{base_url}/r/r1sample" if template.layout.link else "",
-            deadline_ms=shown_event.spec.starts_ms() - limits.DAY_MS,
+            deadline_ms=shown_event.spec.planned_start_ms() - limits.DAY_MS,
             tickets=[
                 TicketLine(
                     number,

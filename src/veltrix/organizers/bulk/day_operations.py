@@ -156,7 +156,7 @@ class DayOperations:
         ):  # the decider refuses these
             spec = self._validate_change(cached_event.event, command)
             # Keep the check-in staff's links valid until the event's new end.
-            await self._helper_links.extend_link_retention(cached_event.event, spec.ends_ms())
+            await self._helper_links.extend_link_retention(cached_event.event, spec.planned_end_ms())
             if isinstance(command, CancelDay) and _needs_cancellation_job(
                 cached_event.event.spec, command.day
             ):

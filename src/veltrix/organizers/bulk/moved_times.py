@@ -24,7 +24,7 @@ def moved_times(
     ):
         if old_ms and new_ms and (old_ms != new_ms or (kind == "opening" and old_ms > now_ms)):
             yield MovedTime(kind, name, format_timestamp(old_ms), format_timestamp(new_ms))
-    planned = replace(before, spec=replace(before.spec, postponed_ms=None))
+    planned = replace(before, spec=before.spec.as_planned())
     for message in messages:
         old_ms, new_ms = message.due_ms(planned), message.due_ms(after)
         if old_ms and new_ms and (old_ms != new_ms or message.is_missed(after)):
@@ -44,7 +44,7 @@ def first_earlier_opening_ms(announced: EventSpec, earlier: EventSpec) -> int | 
 
 def _times(spec: EventSpec, language: str) -> Iterator[tuple[str, str, int | None]]:
     for day in spec.scheduled_days():
-        yield "day", "", day.starts_ms(spec.time_zone)
+        yield "day", "", day.planned_start_ms(spec.time_zone)
     for item in spec.programme:
         yield (
             "programme",
@@ -64,9 +64,9 @@ def _times(spec: EventSpec, language: str) -> Iterator[tuple[str, str, int | Non
             )
     yield "draw", "", spec.draw.closes_ms if spec.draw else None
     for hours in cancellation_hours(spec):
-        yield "cancellation", "", spec.starts_ms() - hours * HOUR_MS
+        yield "cancellation", "", spec.planned_start_ms() - hours * HOUR_MS
     for hours in limits.REMINDERS_DEFAULT_H if spec.reminders is None else spec.reminders:
-        yield "reminder", "", spec.starts_ms() - hours * HOUR_MS
+        yield "reminder", "", spec.planned_start_ms() - hours * HOUR_MS
 
 
 def cancellation_hours(spec: EventSpec) -> list[int]:

@@ -188,7 +188,7 @@ class RescheduleOperations:
         )
         # Keep the check-in staff's links valid until the event's new end.
         awaited_ms = limits.POSTPONED_RETENTION_MS if spec.postponed_ms else 0
-        await self._helper_links.extend_link_retention(event, spec.ends_ms() + awaited_ms)
+        await self._helper_links.extend_link_retention(event, spec.planned_end_ms() + awaited_ms)
         if spec != event.spec and event.status is not EventStatus.DRAFT:
             await self._jobs.start(
                 request.organizer_key, self.job_kind, RescheduleParams(event.moves.rescheduled_ms),
@@ -388,7 +388,7 @@ def _validate_new_times(event: Event, body: RescheduleBody, now_ms: int) -> Even
     raise_first_fault(check_spec(spec))
     if old_spec.days and body.ends_at not in (None, default_end):
         raise invalid_body(FieldFault("/ends_at", "follows_days"))
-    if spec.ends_ms() <= now_ms:
+    if spec.planned_end_ms() <= now_ms:
         raise invalid_body(FieldFault("/ends_at" if body.ends_at else "/starts_at", "past"))
     for pointer, local_time in ("/starts_at", requested.starts_local), ("/ends_at", requested.ends_local):
         if is_skipped_time(local_time, old_spec.time_zone):

@@ -74,7 +74,11 @@ _Context = JobContext[AnswerDeletionParams, AnswerDeletionProgress]
 def answers_expire_ms(event: Event) -> int | None:
     """When the answers of an event are to be deleted, ms since the epoch; None if never."""
     days = event.spec.answers_kept_days
-    return None if days is None or event.spec.postponed_ms else event.spec.ends_ms() + days * limits.DAY_MS
+    return (
+        None
+        if days is None or event.spec.postponed_ms
+        else event.spec.effective_end_ms() + days * limits.DAY_MS
+    )
 
 
 def without_answers(person: Person, form: Form) -> Person:

@@ -364,7 +364,7 @@ class RefundFiles:
                 occurrence, "refund file", _entry_key(file_id, entry), command
             )
         if announced and not after_restore:
-            occurrences.sort(key=lambda occurrence: occurrence.event.spec.starts_ms())
+            occurrences.sort(key=lambda occurrence: occurrence.event.spec.planned_start_ms())
             deduplication_key = f"{_entry_key(file_id, entries[0])} {entries[0].listed}"
             sent_minor = sum(entry.amount_minor for entry in entries)
             await self._mails.notify_refund(

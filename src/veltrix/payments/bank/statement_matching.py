@@ -161,7 +161,7 @@ class PaymentMatcher:
         skipped = set(excluded)
         pages = await self._orders.of_organizer(scope.organizer, Label.DEBTOR)
         events = await load_events(self._queries, filter(scope.includes, pages))
-        for event in sorted(events.values(), key=lambda event: event.spec.starts_ms()):
+        for event in sorted(events.values(), key=lambda event: event.spec.planned_start_ms()):
             # An import for all events skips those that expect no payments.
             if not scope.event and (event.spec.payment is None or event.status is EventStatus.CANCELLED):
                 continue
@@ -243,7 +243,7 @@ def _first_day(event: Event, registration: Registration) -> str:
 def _last_day(event: Event, registration: Registration) -> str:
     """Return the day after which the event and all the registration's payments and refunds are old."""
     statement = statement_of(event, registration)
-    times_ms = [event.spec.ends_ms()]
+    times_ms = [event.spec.effective_end_ms()]
     times_ms += [line.payment.at_ms for line in statement.payments]
     times_ms += [refund.at_ms for refund in statement.refunds]
     last_ms = max(times_ms) + limits.REFERENCE_OUTDATED_DAYS * limits.DAY_MS

@@ -12,6 +12,8 @@ from datetime import date
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
+from veltrix.domain import limits
+from veltrix.domain.events.times import known_or
 from veltrix.domain.money.bookings import shared_deadline_ms
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
@@ -37,7 +39,9 @@ def shared_transfer_view(
     if account is None or not by_transfer or not due_minor:
         return None
     held_until_ms = shared_deadline_ms(booked.registration for booked in occurrences if booked.is_active)
-    due_ms = held_until_ms or account.due_ms(first.decided_ms, spec.starts_ms())
+    due_ms = held_until_ms or account.due_ms(
+        first.decided_ms, known_or(spec.starts_ms(), limits.CLOCK_MAX_MS)
+    )
     deadline: Instant = due_ms
     day = local_day(due_ms, spec.time_zone)
     in_time = fmt.now_ms < due_ms

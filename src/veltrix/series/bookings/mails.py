@@ -140,7 +140,7 @@ class BookingMails:
         specs = [
             (await self._event_cache.find(registration.event)).event.spec for registration in registrations
         ]
-        return sorted(zip(registrations, specs, strict=True), key=lambda pair: pair[1].starts_ms())
+        return sorted(zip(registrations, specs, strict=True), key=lambda pair: pair[1].planned_start_ms())
 
     async def notify_released(
         self, organizer: str, booking_id: str, registrations: Sequence[Registration]
@@ -156,7 +156,7 @@ class BookingMails:
             if not (registration.is_passed_on or has_own_mail):
                 booked.append((registration, occurrence.event.spec))
         if booked:
-            booked.sort(key=lambda pair: pair[1].starts_ms())
+            booked.sort(key=lambda pair: pair[1].planned_start_ms())
             await self._send(organizer, booked, self._cancellation_mail, f"{booking_id} released")
 
     async def notify_paid_or_cancelled(
@@ -193,9 +193,9 @@ class BookingMails:
             if occurrence.is_active
         ]
         passes = [(registration, spec) for registration, spec in booked if pass_terms_of(spec, registration)]
-        upcoming = [pair for pair in booked if pair not in passes and pair[1].ends_ms() > now_ms]
+        upcoming = [pair for pair in booked if pair not in passes and not pair[1].has_ended(now_ms)]
         if passes or upcoming:
-            upcoming.sort(key=lambda pair: pair[1].starts_ms())
+            upcoming.sort(key=lambda pair: pair[1].planned_start_ms())
             await self._send(organizer, [*passes, *upcoming], self._new_links_mail, dedup_key)
 
     async def _send(
@@ -379,7 +379,7 @@ def _seats_and_addons(registration: Registration, spec: EventSpec, fmt: Formatte
 
 
 def _summary_card(booked: BookedRegistrations, fmt: Formatter) -> EventCard:
-    specs = sorted(starmap(scheduled_for, booked), key=EventSpec.starts_ms)
+    specs = sorted(starmap(scheduled_for, booked), key=EventSpec.planned_start_ms)
     return dates_card([(spec, "") for spec in specs], fmt)
 
 

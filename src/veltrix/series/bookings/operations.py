@@ -293,7 +293,7 @@ class BookingOperations:
         """
         course_start_ms = dict[str, int]()
         pairs = sorted(
-            zip(cached_events, envelopes, strict=True), key=lambda pair: pair[0].event.spec.starts_ms()
+            zip(cached_events, envelopes, strict=True), key=lambda pair: pair[0].event.spec.planned_start_ms()
         )
         for cached, envelope in pairs:
             spec = cached.event.spec
@@ -301,10 +301,10 @@ class BookingOperations:
                 continue
             if spec.series.id not in course_start_ms:
                 if not await self._series_reader.is_sold_individually(cached.event):
-                    course_start_ms[spec.series.id] = spec.starts_ms()
+                    course_start_ms[spec.series.id] = spec.planned_start_ms()
                 continue
             assert isinstance(envelope.body, Register)
-            envelope.body.lead_ms = spec.starts_ms() - course_start_ms[spec.series.id]
+            envelope.body.lead_ms = spec.planned_start_ms() - course_start_ms[spec.series.id]
 
     async def _request_same_seats(
         self, cached_events: list[CachedEvent], envelopes: list[Envelope], existing: Record[Booking] | None

@@ -202,7 +202,7 @@ class PassOperations:
             access, begins_early=decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
         # The withdrawal period restricts only the holder. The organizer may book any occurrence.
-        if access.link is not None and occurrence.event.spec.starts_ms() < begins_ms:
+        if access.link is not None and occurrence.event.spec.has_begun(begins_ms - 1):
             raise Problem("card_too_early")
         visit = await self.visits.use(request, visit_pass, choice)
         if visit.value.refusal == FENCED:  # the visit was abandoned; a retry starts a new one

@@ -30,6 +30,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReturnVisit, UsePass
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventSpec, EventStatus
+from veltrix.domain.events.times import known_or
 from veltrix.domain.facts import VISIT_USED, FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
 from veltrix.domain.money.orders import transferred_registration_ids
@@ -224,7 +225,7 @@ class PassVisits:
             card=visit_pass.id,
             sale=visit_pass.event,
             date=event.id,
-            starts_ms=event.spec.starts_ms(),
+            starts_ms=event.spec.planned_start_ms(),
             command=command,
         )
         visit.actor, visit.holder, visit.choice = request.actor, visit_pass.holder, choice
@@ -391,7 +392,9 @@ class PassVisits:
         visit_pass = await self._current_pass(record)
         # It is too late to cancel the ticket. Watch it for as long as its occurrence may be called off.
         if status is EventStatus.ENDED or (visit_pass is not None and spec.has_begun(now_ms)):
-            until_ms = spec.ends_ms() + (0 if ticket.checked_in() else limits.RESCHEDULE_UNATTENDED_MS)
+            until_ms = spec.effective_end_ms() + (
+                0 if ticket.checked_in() else limits.RESCHEDULE_UNATTENDED_MS
+            )
             return 0 if until_ms <= now_ms else until_ms
         if ticket.status in ACTIVE and not _covers(visit_pass, ticket):
             if not await self._cancel_ticket(record, ticket, occurrence):
@@ -399,7 +402,7 @@ class PassVisits:
             return await self._return_visit(record, visit)
         if spec.has_ended(now_ms):
             return 0
-        ends_ms = now_ms + limits.DAY_MS if spec.postponed_ms else spec.ends_ms()
+        ends_ms = known_or(spec.ends_ms(), now_ms + limits.DAY_MS)
         return ends_ms if ticket.event == visit.date else min(now_ms + _POLL_MS, ends_ms)
 
     async def _current_ticket(self, visit: Visit) -> Registration | None:

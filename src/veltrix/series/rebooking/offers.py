@@ -425,7 +425,10 @@ def _may_rebook(
         return False
     if by_staff or series.changeable_until is None:
         return by_staff
-    return event.spec.schedule_time_ms(now_ms) < event.spec.starts_ms() - series.changeable_until * 3_600_000
+    return (
+        event.spec.schedule_time_ms(now_ms)
+        < event.spec.planned_start_ms() - series.changeable_until * 3_600_000
+    )
 
 
 def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:

@@ -215,7 +215,7 @@ class Replacements:
         if registration.payment is UNSET or event.spec.series is None or due_again_minor(event, registration):
             return None
         # `lead_ms` is how far the current anchor lies before this occurrence's start.
-        anchor_ms = event.spec.starts_ms() - (registration.payment.lead_ms or 0)
+        anchor_ms = event.spec.planned_start_ms() - (registration.payment.lead_ms or 0)
         series = await self._series_store.get_cached(event.organizer, event.spec.series.id)
         if series is not None and series.only_together:
             return anchor_ms
@@ -267,8 +267,8 @@ class Replacements:
         # The origin (network and mailbox) is what the limits on unpaid tickets are counted by.
         command.origin = origin_of(target, network, person.email)
         anchor_ms = await self.refunds_from_ms(old, old_event)
-        if anchor_ms is not None and anchor_ms < spec.starts_ms():
-            command.lead_ms = spec.starts_ms() - anchor_ms
+        if anchor_ms is not None and anchor_ms < spec.planned_start_ms():
+            command.lead_ms = spec.planned_start_ms() - anchor_ms
         return command
 
     async def _calendar_entry(self, registration: Registration, person: Person) -> EntryBefore | None:

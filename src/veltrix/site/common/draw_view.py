@@ -82,7 +82,10 @@ def draw_view(event: Event, fmt: Formatter) -> DrawView | None:
 
 
 def _registration_ends_ms(spec: EventSpec) -> int:
-    return max((window.closes_ms or spec.ends_ms() for window in spec.windows), default=spec.ends_ms())
+    return max(
+        (window.closes_ms or spec.effective_end_ms() for window in spec.windows),
+        default=spec.effective_end_ms(),
+    )
 
 
 def awaits_draw(event: Event) -> bool:

@@ -10,6 +10,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.slots.timetable import item_date, item_slots, item_start
+from veltrix.formatting.formats import abandoned_text, local_day
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.venues import Attendance, attendance_of, may_attend_remotely, place_or_online
 
@@ -50,10 +51,10 @@ class RemoteTimes(NamedTuple):
 
 
 def remote_times(spec: EventSpec, fmt: Formatter) -> RemoteTimes | None:
-    if not may_attend_remotely(spec):
+    if not (may_attend_remotely(spec) and spec.has_date()):
         return None
     days = [spec.on_day(day) for day in spec.coming_days(fmt.now_ms) or spec.scheduled_days()] or [spec]
-    periods = [(day.starts_ms(), day.ends_ms()) for day in days]
+    periods = [(day.planned_start_ms(), day.planned_end_ms()) for day in days]
     first, *later = (time for period in periods for time in period)
     return RemoteTimes(spec.time_zone, fmt.zone(first, spec.time_zone, *later), periods)
 
@@ -81,7 +82,13 @@ def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
         day = item_date(spec, item)
         starts_ms = instant_ms(item_start(spec, item).isoformat(), spec.time_zone)
         days.setdefault(day, []).append((item.time, item.title.best(language), details, starts_ms))
-    names_days = len(days) > 1 or len(spec.days) > 1 or spec.ends_ms() - spec.starts_ms() > limits.DAY_MS
-    return [
-        ProgrammeDay(fmt.day(day, weekday=True) if names_days else "", items) for day, items in days.items()
-    ]
+    names_days = (
+        len(days) > 1 or len(spec.days) > 1 or spec.planned_end_ms() - spec.planned_start_ms() > limits.DAY_MS
+    )
+    held_dates = {local_day(day.planned_start_ms(spec.time_zone), spec.time_zone) for day in spec.held_days()}
+
+    def heading(day: date) -> str:
+        text = fmt.day(day, weekday=True)
+        return text if spec.has_date() or day in held_dates else abandoned_text(text, language)
+
+    return [ProgrammeDay(heading(day) if names_days else "", items) for day, items in days.items()]

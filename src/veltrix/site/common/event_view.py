@@ -257,7 +257,7 @@ def cancellation_policy_text(
 ) -> str:
     """The cancellation policy as text: deadline and refund. A free event states only a deadline. For a
     `course`, the first occurrence determines the policy."""
-    if spec.postponed_ms:
+    if not spec.has_date():
         return ""
     deadline_ms = spec.cancellation_deadline_ms()
     refund_steps = current_refund_terms(spec)
@@ -270,7 +270,7 @@ def cancellation_policy_text(
     if course is not None:
         deadline_ms = course.returns_ms
         refund_steps = cap_refund_deadlines(
-            current_refund_terms(spec, spec.starts_ms() - course.starts_ms), deadline_ms
+            current_refund_terms(spec, spec.planned_start_ms() - course.starts_ms), deadline_ms
         )
     if deadline_ms is not None and now_ms >= deadline_ms:
         return str(text["returning_over"])
@@ -296,7 +296,7 @@ def bank_transfer_is_late(spec: EventSpec, now_ms: int) -> bool:
     """
     if spec.days and spec.has_begun(now_ms):
         return False
-    return not spec.sells_passes and now_ms > spec.starts_ms() - limits.TRANSFER_TAKES_MS
+    return not spec.sells_passes and spec.has_begun(now_ms + limits.TRANSFER_TAKES_MS - 1)
 
 
 def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool) -> list[PaymentOption]:
@@ -319,7 +319,7 @@ def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool
     if terms.transfer is not None and offers_transfer(spec, now_ms):
         deadline = text["pay_within_days"].format(count=terms.transfer.days)
         default_due_ms = now_ms + terms.transfer.days * limits.DAY_MS
-        due_ms = min(transfer_due_ms(spec, now_ms, default_due_ms), spec.ends_ms())
+        due_ms = min(transfer_due_ms(spec, now_ms, default_due_ms), spec.effective_end_ms())
         if due_ms < default_due_ms:
             deadline = Formatter(language, now_ms, read_later=True).deadline(due_ms, spec.time_zone, "by")
         late_warning = " " + text["pay_transfer_late"] if bank_transfer_is_late(spec, now_ms) else ""

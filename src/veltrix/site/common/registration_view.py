@@ -379,8 +379,8 @@ class RegistrationViewBuilder:
         """
         spec = self._event.spec
         is_cancelled = self._event.status is EventStatus.CANCELLED
-        last_slot_end_ms = extended_to_last_slot(spec).ends_ms()
-        return not is_cancelled and spec.effective_end_ms() <= self._now_ms < last_slot_end_ms
+        has_slots_left = not extended_to_last_slot(spec).has_ended(self._now_ms)
+        return not is_cancelled and spec.has_ended(self._now_ms) and has_slots_left
 
     def _hold_ends_ms(self) -> int:
         return min(self._registration.pay_by_ms or 0, self._event.spec.effective_end_ms())
@@ -432,7 +432,7 @@ class RegistrationViewBuilder:
     def _visit_deadline_text(self) -> str:
         """Until when cancelling returns the visit to the pass that paid for this occurrence."""
         spec = self._event.spec
-        if not self.holds_pass:
+        if not (self.holds_pass and spec.has_date()):
             return ""
         until_ms = visit_returns_until_ms(spec, self._registration)
         if until_ms <= self._now_ms:

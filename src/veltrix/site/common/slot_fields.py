@@ -55,7 +55,7 @@ def addon_slots(values: Mapping[str, str], ticket_index: int, spec: EventSpec) -
         if name.startswith(f"s{ticket_index}.t.")
     }
     slots = (slot for key in keys if (slot := find_slot(spec, key)) and spec.is_addon_row(slot.row))
-    return sorted(slots, key=lambda slot: (slot.starts_ms, slot.key))
+    return sorted(slots, key=lambda slot: (slot.planned_start_ms, slot.key))
 
 
 def slot_request(

@@ -108,7 +108,7 @@ class SlotPicker:
                 row_groups.append(self._row_group(field_prefix + row.key, options))
             else:
                 note = _joined(slot_place(first_slot, self._fmt.language), options[0].note)
-                by_time[first_slot.starts_ms, first_slot.ends_ms].append(
+                by_time[first_slot.planned_times_ms].append(
                     options[0]._replace(label=options[0].name, note=note)
                 )
         single_slot_groups = [
@@ -201,7 +201,7 @@ class SlotPicker:
         is_offered = clashing is None and (free_seats > 0 or self._may_wait)
         # The suffix tells the server that the visitor knowingly chose a full slot.
         value = slot.key if free_seats else slot.key + WAITLIST_SUFFIX
-        label = self._time(slot.starts_ms)
+        label = self._time(slot.planned_start_ms)
         return SlotOption(
             value=value,
             label=label,

@@ -214,11 +214,10 @@ class TicketTypeViewBuilder:
         return area_label(hall, pool, self._language)
 
     def _days_text(self, ticket_type: TicketType) -> str:
-        if self._spec.postponed_ms:
-            return ""
         days = [day for day in self._spec.scheduled_days() if day.key in (ticket_type.valid_days or ())]
         return self._fmt.comma.join(
-            self._fmt.day(day.starts_local, self._spec.time_zone, weekday=True, short=True) for day in days
+            self._fmt.day(self._spec.starts_ms(day), self._spec.time_zone, weekday=True, short=True)
+            for day in days
         )
 
     def _price_text(self, ticket_type: TicketType, price_minor: int) -> str:

@@ -31,7 +31,7 @@ from veltrix.formatting.ical import (
     utc_datetime,
 )
 from veltrix.formatting.markdown import markdown_to_text
-from veltrix.formatting.schedules import describe_days
+from veltrix.formatting.schedules import describe_event_days
 from veltrix.organizers.websites import WebsiteOperations
 from veltrix.ports.branding import Branding
 from veltrix.ports.event_query import EventQuery
@@ -180,7 +180,7 @@ class PublicEventListPages:
             draw = page_view.draw
             draw_texts = text["entry"]
             note = draw_texts["listed"].format(time=draw.closes) if draw.is_open else draw_texts["running"]
-        schedule = describe_days(event.spec.days, event.spec.time_zone, fmt)
+        schedule = describe_event_days(event.spec, fmt)
         return ListedEvent(
             starts=event.spec.starts_local,
             url=f"/e/{branding.alias or event.organizer}/{event.spec.slug}",
@@ -250,7 +250,7 @@ class PublicEventListPages:
         if not views:
             await self._require_public_event(organizer)
         return await self._feed(
-            request, organizer, sorted(views, key=lambda view: view.event.spec.starts_ms())
+            request, organizer, sorted(views, key=lambda view: view.event.spec.planned_start_ms())
         )
 
     @html_page("GET", "/e/{organizer}/{slug}/calendar.ics", "seriesFeed", Audience.EVERYBODY)
@@ -298,10 +298,10 @@ class PublicEventListPages:
             entry = build_calendar_entry(
                 title,
                 venue,
-                (day.starts_ms(), day.ends_ms()),
+                (day.planned_start_ms(), day.planned_end_ms()),
                 url,
                 cancelled=cancelled,
-                postponed=postponement_label(spec, language),
+                postponed=postponement_label(day, language),
             )
             if description is not None:
                 entry.add("description", description)

@@ -40,7 +40,7 @@ from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
-from veltrix.formatting.schedules import describe_days
+from veltrix.formatting.schedules import describe_event_days
 from veltrix.kit.seat_maps import SeatMap
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
@@ -632,9 +632,8 @@ class EventPages:
             "few_dates": request.remaining_dates,
             "of_course": request.course is not None,
             "others": request.series_path,
-            "schedule": describe_days(
-                event.spec.days,
-                event.spec.time_zone,
+            "schedule": describe_event_days(
+                event.spec,
                 self._pages.formatter(request),
                 is_cancelled=event.status is EventStatus.CANCELLED,
             ),

@@ -108,8 +108,8 @@ def _json_ld(event: Event, page_view: EventPageView, language: str, url: str) ->
     data: dict[str, Any] = {
         "@type": "Event",
         "name": page_view.title,
-        "startDate": format_iso_local(spec.starts_ms(), spec.time_zone),
-        "endDate": format_iso_local(spec.ends_ms(), spec.time_zone),
+        "startDate": format_iso_local(spec.planned_start_ms(), spec.time_zone),
+        "endDate": format_iso_local(spec.planned_end_ms(), spec.time_zone),
         "eventStatus": f"{_SCHEMA}/Event{status}",
         "eventAttendanceMode": f"{_SCHEMA}/{attendance}EventAttendanceMode",
         "url": url,

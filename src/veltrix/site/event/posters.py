@@ -14,7 +14,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.events.operations import load_own_event
-from veltrix.formatting.formats import format_day, format_day_and_hours, written_language
+from veltrix.formatting.formats import format_day, format_day_and_hours, format_event_span, written_language
 from veltrix.formatting.locales import regional
 from veltrix.formatting.qr_codes import poster_qr_file
 from veltrix.formatting.sanitizing import sanitize_multiline
@@ -202,14 +202,16 @@ def poster_data(event: Event, branding: Branding, locale: str) -> dict[str, obje
     language = regional(written_language(locale, event.spec, branding.languages), branding.region)
     spec = event.spec
     venue = event_venue(event.spec, language)
-    day, hours = format_day_and_hours(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language)
+    day, hours = format_day_and_hours(
+        spec.planned_start_ms(), spec.planned_end_ms(), spec.time_zone, language
+    )
     # For an event that ends on another day, `hours` is the second half of a range and starts with a dash.
     comma = "" if hours.startswith("–") else ","
     return {
         "language": language,
         "title": sanitize_multiline(spec.title.best(language)),
         "organizer": sanitize_multiline(branding.name or event.organizer),
-        "when": f"{day}{comma} {hours}",
+        "when": f"{day}{comma} {hours}" if spec.has_date() else format_event_span(spec, language),
         "venue": sanitize_multiline(", ".join(filter(None, (venue.place or venue.title, venue.address)))),
         "picture": event_cover(event, branding.colour),
     }

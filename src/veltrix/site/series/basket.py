@@ -366,7 +366,7 @@ def booking_body(
 
 
 def _date_order(event: Event) -> tuple[int, str]:
-    return event.spec.starts_ms(), event.id
+    return event.spec.planned_start_ms(), event.id
 
 
 def _with_tickets(values: Mapping[str, str], tickets: Sequence[str], spec: EventSpec) -> dict[str, str]:

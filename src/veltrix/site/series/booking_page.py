@@ -24,6 +24,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.times import known_or
 from veltrix.domain.money.refunds import Course
 from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.domain.outcomes import UNPAID_REFUSALS
@@ -276,7 +277,7 @@ class BookingPages:
         await self._views.prepare(request, bookable[0], None)
         fmt = self._pages.formatter(request)
         offers = []
-        first_spec = min((view.event.spec for view in bookable), key=EventSpec.starts_ms)
+        first_spec = min((view.event.spec for view in bookable), key=EventSpec.planned_start_ms)
         checks = [await self._codes.check(request, view, values) for view in bookable]
         for view, check in zip(bookable, checks, strict=True):
             page = offered_page(
@@ -353,7 +354,10 @@ def _with_course_terms(
     methods = page.ways_to_pay
     if first_spec.payment and first_spec.payment.transfer:
         day = fmt.day(
-            first_spec.payment.transfer.due_ms(fmt.now_ms, first_spec.starts_ms()), first_spec.time_zone
+            first_spec.payment.transfer.due_ms(
+                fmt.now_ms, known_or(first_spec.starts_ms(), limits.CLOCK_MAX_MS)
+            ),
+            first_spec.time_zone,
         )
         hint = texts(fmt.language, "pages")["several_transfer"].format(day=day)
         methods = [

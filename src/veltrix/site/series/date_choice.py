@@ -70,7 +70,7 @@ async def date_choice(
 def _offered(view: EventView, registration: Registration, fmt: Formatter) -> OfferedDate:
     """If the time is chosen separately, a date shows only its day."""
     spec = view.event.spec
-    start = spec.starts_ms(), spec.time_zone
+    start = spec.planned_start_ms(), spec.time_zone  # a postponed date is not offered
     title_and_venue = " · ".join(text.best(fmt.language) for text in (spec.title, spec.venue) if text)
     has_slots = any(ticket.slot for ticket in registration.tickets())
     when = fmt.day(*start, weekday=True) if has_slots else fmt.when(*start)

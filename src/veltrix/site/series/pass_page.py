@@ -20,6 +20,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.times import known_or
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.domain.passes import (
@@ -269,7 +270,7 @@ class PassSections:
             if view is None or view.event.status is not EventStatus.OPEN or view.waiting:
                 continue
             spec = view.event.spec
-            in_validity = max(now_ms, begins_ms) <= spec.starts_ms() < until_ms
+            in_validity = max(now_ms, begins_ms) <= known_or(spec.starts_ms(), until_ms) < until_ms
             on_sale = not spec.windows or any(window.contains(now_ms) for window in spec.windows)
             if in_validity and on_sale and free_seats_for(view, type_key):
                 offers.append(view)

@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.slots.schedule import has_only_cancelled_days
-from veltrix.formatting.formats import postponed_text
+from veltrix.formatting.formats import format_event_span
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.schedules import Schedule, describe_days
+from veltrix.formatting.schedules import Schedule, describe_event_days
 from veltrix.formatting.venues import is_joined_by_link
 from veltrix.site.common.event_summary import RemoteTimes, event_venue, remote_times
 from veltrix.texts import texts
@@ -36,12 +36,12 @@ class EventFacts(NamedTuple):
 
 def event_facts(spec: EventSpec, fmt: Formatter, *, is_cancelled: bool = False) -> EventFacts:
     venue = event_venue(spec, fmt.language)
-    starts_ms = spec.starts_ms()
-    ends_ms = spec.ends_ms()
+    starts_ms = spec.planned_start_ms()
+    ends_ms = spec.planned_end_ms()
     zone = spec.time_zone
     if day := spec.current_day(fmt.now_ms):
-        starts_ms = day.starts_ms(zone)
-        ends_ms = day.ends_ms(zone)
+        starts_ms = day.planned_start_ms(zone)
+        ends_ms = day.planned_end_ms(zone)
     date = fmt.days(starts_ms, ends_ms, zone, weekday=True)
     hours = fmt.hours(starts_ms, ends_ms, zone)
     if date != fmt.day(starts_ms, zone, weekday=True):
@@ -55,13 +55,11 @@ def event_facts(spec: EventSpec, fmt: Formatter, *, is_cancelled: bool = False) 
         venue.title,
         venue.address,
         venue.map,
-        describe_days(spec.days, zone, fmt, is_cancelled=is_cancelled),
+        describe_event_days(spec, fmt, is_cancelled=is_cancelled),
         remote_times(spec, fmt),
         is_joined_by_link(spec),
         has_only_cancelled_days(spec),
     )
-    if spec.postponed_ms:
-        return facts._replace(
-            month="", date=postponed_text(fmt.language), hours="", schedule=None, remote=None
-        )
+    if not spec.has_date():
+        return facts._replace(month="", date=format_event_span(spec, fmt.language), hours="")
     return facts

@@ -112,7 +112,7 @@ class MailboxTicketsOperations:
         matches = await self.finder.find(
             organizer, [mailbox_of(email), *stored_email_forms(email)], withheld_recipients
         )
-        matches.sort(key=lambda match: (match.event.spec.starts_ms(), match.registration.arrival))
+        matches.sort(key=lambda match: (match.event.spec.planned_start_ms(), match.registration.arrival))
         return MailboxTickets(
             [await self._row(match, language) for match in matches],
             await self.withheld.is_lifted(organizer, email, self.ports.clock.now_ms()),

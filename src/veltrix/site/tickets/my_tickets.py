@@ -193,7 +193,7 @@ class MyTicketsOperations:
         offered_languages = written_languages(branding.languages, first.event.spec.languages)
         language = regional(language_of(locale, among=offered_languages), branding.region)
         per_event = Counter(match.event.id for match in matches if match.buyer is None)
-        earliest_first = sorted(matches, key=lambda match: match.event.spec.starts_ms())
+        earliest_first = sorted(matches, key=lambda match: match.event.spec.planned_start_ms())
         fmt = Formatter(language, self._clock.now_ms(), read_later=True)
         registrations = [
             ListedRegistration(

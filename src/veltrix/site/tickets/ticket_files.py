@@ -92,10 +92,10 @@ class TicketDownloads:
             entry = build_calendar_entry(
                 sanitize_multiline(period.title.best(language)),
                 sanitize_multiline(period.venue.best(language)) if period.venue else None,
-                (period.starts_ms(), period.ends_ms()),
+                (period.planned_start_ms(), period.planned_end_ms()),
                 self._links.event_page(tickets.event.id),
                 cancelled=cancelled,
-                postponed=postponement_label(spec, language),
+                postponed=postponement_label(period, language),
                 join_url=join_url_for(tickets.event, access.registration),
             )
             entry.add("uid", period_uid)
@@ -177,9 +177,7 @@ class TicketDownloads:
 
         def ticket_times(number: int) -> str:
             spec = scheduled_for(registration, tickets.event.spec, [number])
-            return list_days(
-                () if spec.postponed_ms else spec.days, spec.time_zone, fmt
-            ) or format_event_time(spec, language)
+            return list_days(spec, fmt) or format_event_time(spec, language)
 
         return {
             "title": sanitize_multiline(page_view.title),

@@ -6,12 +6,13 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.commands.settings import LiveSettings
-from veltrix.domain.events.event import Day, Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.times import UnknownTime, is_reached
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.passes import pass_terms_of
 from veltrix.domain.slots.schedule import as_scheduled
 from veltrix.domain.slots.spanning import extended_to_last_slot
-from veltrix.formatting.formats import format_iso_local
+from veltrix.formatting.formats import local_day
 from veltrix.formatting.venues import is_joined_by_link, join_url_for
 from veltrix.ports.system import Clock
 from veltrix.registrations.access import RegistrationAccess
@@ -138,7 +139,9 @@ def is_today(event: Event, now_ms: int) -> bool:
     For an event with `days`, the current or next day is checked.
     """
     spec = event.spec
-    today = format_iso_local(now_ms, spec.time_zone)[:10]
-    day = spec.current_day(now_ms) or Day("", spec.starts_local, spec.ends_local)
-    begun = today >= day.starts_local[:10] or now_ms >= day.starts_ms(spec.time_zone) - _LEAD_TIME_MS
-    return begun and not spec.postponed_ms and now_ms < day.ends_ms(spec.time_zone)
+    day = spec.current_day(now_ms)
+    starts_ms = spec.starts_ms(day)
+    if isinstance(starts_ms, UnknownTime) or is_reached(spec.ends_ms(day), now_ms):
+        return False
+    has_day_come = local_day(now_ms, spec.time_zone) >= local_day(starts_ms, spec.time_zone)
+    return has_day_come or now_ms >= starts_ms - _LEAD_TIME_MS

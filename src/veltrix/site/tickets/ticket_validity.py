@@ -7,9 +7,10 @@ from datetime import date
 from typing import NamedTuple
 
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.times import UnknownTime
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.slots.schedule import as_scheduled, has_only_cancelled_days, party_schedule
-from veltrix.formatting.formats import local_day, postponed_text
+from veltrix.formatting.formats import format_event_span, local_day
 from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
 
@@ -38,20 +39,18 @@ def ticket_validity(spec: EventSpec, type_keys: Collection[str], fmt: Formatter)
     With `spec.days`, that is the current or next day. At other multi-day events, it is a single day if all
     check-in lists that admit the ticket open on that day.
     """
-    starts_ms = spec.starts_ms()
+    next_day = spec.current_day(fmt.now_ms)
+    starts_ms = spec.starts_ms(next_day)
     zone = spec.time_zone
     if has_only_cancelled_days(spec):
         cancelled = texts(fmt.language, "formats")["days"]["cancelled"]
         return TicketValidity("", "", cancelled.format(day=fmt.when(starts_ms, zone, short=True)))
-    if spec.postponed_ms:
-        return TicketValidity("", "", postponed_text(fmt.language))
-    if next_day := spec.current_day(fmt.now_ms):
-        starts = next_day.starts_local
-        return TicketValidity(starts[:10], fmt.time(starts, zone), fmt.when(starts, zone, short=True))
+    if isinstance(starts_ms, UnknownTime):
+        return TicketValidity("", "", format_event_span(spec, fmt.language))
     days = fmt.days(starts_ms, spec.ends_ms(), zone)
-    if days == fmt.day(starts_ms, zone):
+    if next_day or days == fmt.day(starts_ms, zone):
         words = fmt.when(starts_ms, zone, short=True)
-        return TicketValidity(spec.starts_local[:10], fmt.time(starts_ms, zone), words)
+        return TicketValidity(local_day(starts_ms, zone).isoformat(), fmt.time(starts_ms, zone), words)
     opening_days: set[date | None] = {
         None if check_in_list.window is None or check_in_list.window.opens_ms is None
         else local_day(check_in_list.window.opens_ms, zone)

@@ -36,7 +36,7 @@ def pass_content(
     schedule = party_schedule(event.spec, registration, [ticket.number])
     spec = as_scheduled(extended_to_last_slot(event.spec), schedule)
     day = spec.current_day(now_ms)
-    starts_ms = spec.starts_ms() if day is None else day.starts_ms(spec.time_zone)
+    starts_ms = spec.planned_start_ms() if day is None else day.planned_start_ms(spec.time_zone)
     content = WalletPassContent(
         registration=registration.id,
         ticket_number=ticket.number,
@@ -46,14 +46,16 @@ def pass_content(
         organizer=sanitize_multiline(branding.name) or event.organizer,
         venue=sanitize_multiline(spec.venue.best(language)) if spec.venue else "",
         starts_at=format_iso_local(starts_ms, spec.time_zone),
-        ends_at=format_iso_local(spec.ends_ms(), spec.time_zone),
+        ends_at=format_iso_local(spec.planned_end_ms(), spec.time_zone),
         name=sanitize_multiline(ticket.attendee or view.name),
         category=sanitize_multiline(f"{ticket.spot} · {ticket.title}" if ticket.spot else ticket.title),
         qr_url=links.ticket_page(event.id, ticket.ticket) if ticket.ticket else "",
         ticket_code=ticket.ticket,
         colour=branding.colour,
         language=language,
-        day_ends_at="" if day is None else format_iso_local(day.ends_ms(spec.time_zone), spec.time_zone),
+        day_ends_at=""
+        if day is None
+        else format_iso_local(day.planned_end_ms(spec.time_zone), spec.time_zone),
         change=_last_change(event, schedule, language),
         schedule=" ".join(entry.period.key for entry in schedule) if event.spec.has_own_schedules else "",
     )

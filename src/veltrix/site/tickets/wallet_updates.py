@@ -22,6 +22,7 @@ from cachetools import LRUCache
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.events.times import known_or
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION
 from veltrix.jobs.due_work import DueWork, Retries
@@ -350,7 +351,7 @@ class WalletUpdates:
         """Return when an event's records expire: once the event can no longer be rescheduled."""
         spec = (await self._event_cache.latest(event)).event.spec
         kept_ms = limits.POSTPONED_RETENTION_MS if spec.postponed_ms else limits.RESCHEDULE_UNATTENDED_MS
-        return max(spec.ends_ms(), self._ports.clock.now_ms()) + kept_ms
+        return max(known_or(spec.ends_ms(), 0), self._ports.clock.now_ms()) + kept_ms
 
     async def _upsert_pass(
         self,

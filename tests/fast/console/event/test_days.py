@@ -12,6 +12,7 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
+from tests.support.domain.partition import event_spec
 from tests.support.messaging.accounts import mail_account_harness
 from tests.support.payments.shop import eventually
 from tests.support.platform import order_body
@@ -195,7 +196,8 @@ def test_days_are_named_by_their_pattern(dates, title):
     """Consecutive days are shown as a date range."""
     days = [Day(f"day-{day}", f"2031-05-0{day}T18:00", f"2031-05-0{day}T20:00") for day in dates]
     assert (
-        normalize_text(describe_days(days, "UTC", Formatter("en", days[0].starts_ms("UTC"))).title) == title
+        normalize_text(describe_days(days, "UTC", Formatter("en", days[0].planned_start_ms("UTC"))).title)
+        == title
     )
 
 
@@ -257,7 +259,9 @@ def test_printed_ticket_lists_days_with_differing_hours():
         Day(f"day-{day}", f"2031-05-{day}T{hour}:00", f"2031-05-{day}T21:00")
         for day, hour in DAYS_AND_START_HOURS
     ]
-    listed = list_days(days, "UTC", Formatter("en", days[0].starts_ms("UTC")))
+    listed = list_days(
+        event_spec(time_zone="UTC").with_days(days), Formatter("en", days[0].planned_start_ms("UTC"))
+    )
     assert normalize_text(listed) == "18:00 to 21:00 · 10 May, 17 May (19:00 to 21:00), 24 May"
 
 

@@ -149,7 +149,7 @@ def _check_times(spec: EventSpec) -> Iterator[Fault]:
         else:
             if not 0 <= instants[name] <= _INSTANT_MAX_MS:
                 yield Fault(name, "time_out_of_range", {"given": local})
-    if len(instants) == 2 and spec.ends_ms() <= spec.starts_ms():
+    if len(instants) == 2 and spec.planned_end_ms() <= spec.planned_start_ms():
         yield Fault("ends_local", "ends_before_start")
     if len(spec.windows) > limits.WINDOWS_MAX:
         yield Fault("windows", "many_entries", {"count": len(spec.windows), "most": limits.WINDOWS_MAX})

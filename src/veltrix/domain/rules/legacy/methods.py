@@ -98,7 +98,7 @@ def due_ms(transfer: BankTransfer, since_ms: int, starts_ms: int) -> int:
 
 
 def returning_ends_ms(spec: EventSpec) -> int | None:
-    return None if spec.returning_until is None else spec.starts_ms() - spec.returning_until * _HOUR_MS
+    return None if spec.returning_until is None else spec.planned_start_ms() - spec.returning_until * _HOUR_MS
 
 
 def may_return(spec: EventSpec, now_ms: int) -> bool:
@@ -111,5 +111,5 @@ def remind_ms(event: Event) -> int | None:
         return None
     reminders = limits.REMINDERS_DEFAULT_H if event.spec.reminders is None else event.spec.reminders
     done_ms = -1 if event.reminded_ms is None else event.reminded_ms
-    times_ms = (event.spec.starts_ms() - hours * _HOUR_MS for hours in reminders)
+    times_ms = (event.spec.planned_start_ms() - hours * _HOUR_MS for hours in reminders)
     return min((at_ms for at_ms in times_ms if at_ms > done_ms), default=None)

@@ -132,7 +132,7 @@ def set_visit(visit: PassVisit, made: Registration) -> None:
 
 def is_late(spec: EventSpec, found: Registration, now_ms: int) -> bool:
     """Whether a visit is lost if its ticket is given back now, as money would be."""
-    return now_ms >= spec.starts_ms() or percent_back(spec, found, now_ms) == 0
+    return now_ms >= spec.planned_start_ms() or percent_back(spec, found, now_ms) == 0
 
 
 def _day(at_ms: int, zone: str) -> date:

@@ -37,7 +37,7 @@ def promised_now(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...
     tickets can be given back, nothing comes back. `lead_ms`: see `Payment`."""
     if not spec.returning or not spec.refund_steps:
         return ()
-    starts_ms, ends_ms = spec.starts_ms(), methods.returning_ends_ms(spec)
+    starts_ms, ends_ms = spec.planned_start_ms(), methods.returning_ends_ms(spec)
     promised: list[PromisedRefund] = []
     for step in spec.refund_steps:
         until_ms = starts_ms - step.hours * _HOUR_MS

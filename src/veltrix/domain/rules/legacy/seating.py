@@ -100,7 +100,7 @@ def any_waiting_fits(event: EventState) -> bool:
 def may_promote(event: EventState, log_time_ms: int, rules_version: int) -> bool:
     """Whether the event's status lets the waitlist get free seats."""
     status, waitlist = event.event.status, event.event.spec.waitlist
-    if rules_version >= HOLDS_END_WITH_EVENT and log_time_ms >= event.event.spec.ends_ms():
+    if rules_version >= HOLDS_END_WITH_EVENT and log_time_ms >= event.event.spec.planned_end_ms():
         return False  # its last holds end with it, but nobody needs those seats any more
     if status is EventStatus.OPEN:
         return True
@@ -111,7 +111,7 @@ def hold_end_ms(event: EventState, until_ms: int, rules_version: int) -> int:
     """When a hold until `until_ms` really ends: with the event at the latest."""
     if rules_version < HOLDS_END_WITH_EVENT:
         return until_ms
-    return min(until_ms, event.event.spec.ends_ms())
+    return min(until_ms, event.event.spec.planned_end_ms())
 
 
 def seated(

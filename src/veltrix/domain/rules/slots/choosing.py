@@ -16,6 +16,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Register
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.programme import ticket_kind_key
+from veltrix.domain.events.times import is_reached
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import Policy, slot_offered_until_ms
 from veltrix.domain.rules.context import Context, refused
@@ -32,16 +33,18 @@ def chosen_slot(
     whole party.
     """
     event = context.event_state
-    spec = context.event.spec
+    spec = context.timed_spec
     if requested_key:
         slot = find_slot(spec, requested_key)
     elif not (slots := event_slots(spec, category)):
         return None
     elif len(offered := [slot for slot in slots if _is_offered(context, slot)]) == 1:
         slot = offered[0]
-    elif party_size and (coming := [slot for slot in offered if context.now_ms < slot.ends_ms]):
+    elif party_size and (
+        coming := [slot for slot in offered if not is_reached(slot.ends_ms, context.now_ms)]
+    ):
         free_seats = event.free_seats()
-        slot = min(coming, key=lambda slot: (free_seats[slot.key] < party_size, slot.starts_ms))
+        slot = min(coming, key=lambda slot: (free_seats[slot.key] < party_size, slot.planned_start_ms))
     else:
         return refused(Refusal.SLOT_NOT_OFFERED, f"category {category!r} needs a slot")
     if slot is None or category not in slot.row.categories:

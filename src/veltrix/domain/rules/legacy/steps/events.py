@@ -97,7 +97,7 @@ def end_event(context: Context, body: EndEvent) -> StepResult:
         return over
     if event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "a draft never took place")
-    if context.now_ms < event.spec.ends_ms():
+    if context.now_ms < event.spec.planned_end_ms():
         return refused(
             Refusal.NOT_ENDED_YET, f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
         )
@@ -108,7 +108,7 @@ def remind(context: Context, body: Remind) -> StepResult:
     """Send all reminders that are due as one; none once the event has begun."""
     event = context.event
     due_ms = methods.remind_ms(event)
-    if due_ms is None or not due_ms <= context.now_ms < event.spec.starts_ms():
+    if due_ms is None or not due_ms <= context.now_ms < event.spec.planned_start_ms():
         return accepted()
     return accepted(context.event_fact(FactKind.EVENT_REMINDED, _after(context, reminded_ms=context.now_ms)))
 

@@ -292,7 +292,7 @@ def _due_ms(spec: EventSpec, found: Registration, now_ms: int) -> int | None:
     """Until when to pay for places that are not held. None if they are paid at the door."""
     if found.payment is UNSET or found.payment.method is PaymentMethod.AT_DOOR:
         return None
-    transfer, starts_ms = None if spec.payment is None else spec.payment.transfer, spec.starts_ms()
+    transfer, starts_ms = None if spec.payment is None else spec.payment.transfer, spec.planned_start_ms()
     return max(now_ms, starts_ms) if transfer is None else methods.due_ms(transfer, now_ms, starts_ms)
 
 

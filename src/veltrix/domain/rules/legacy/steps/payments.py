@@ -71,7 +71,9 @@ def _offered(context: Context) -> list[PaymentMethod]:
         return []
     if terms.online is not None:
         offered.append(PaymentMethod.ONLINE)
-    if terms.transfer is not None and methods.offered(terms.transfer, context.now_ms, spec.starts_ms()):
+    if terms.transfer is not None and methods.offered(
+        terms.transfer, context.now_ms, spec.planned_start_ms()
+    ):
         offered.append(PaymentMethod.TRANSFER)
     return [*offered, PaymentMethod.AT_DOOR] if terms.at_door else offered
 
@@ -290,7 +292,7 @@ def can_return(context: Context, found: Registration, person: str) -> bool:
         return False
     if event.event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
         return False
-    if context.now_ms >= event.event.spec.ends_ms() or person_refused(context, person, len(tickets)):
+    if context.now_ms >= event.event.spec.planned_end_ms() or person_refused(context, person, len(tickets)):
         return False
     if found.payment.paid_minor < sum(seat.price_minor for seat in tickets):
         return False

@@ -357,10 +357,10 @@ def _stands_until_ms(context: Context, found: Registration) -> int:
     """
     spec = context.event.spec
     if payment_of(found).questions:
-        return spec.ends_ms()
+        return spec.planned_end_ms()
     if found.status is RegistrationStatus.HELD:
-        return spec.starts_ms() if _is_nearly(payment_of(found).paid_minor, owed_first(found)) else 0
-    return spec.starts_ms() if any(_nearly_paid_addons(found).values()) else 0
+        return spec.planned_start_ms() if _is_nearly(payment_of(found).paid_minor, owed_first(found)) else 0
+    return spec.planned_start_ms() if any(_nearly_paid_addons(found).values()) else 0
 
 
 def _is_nearly(paid_minor: int, price_minor: int) -> bool:
@@ -382,7 +382,7 @@ def _expire_addons(context: Context, found: Registration, expired: Fact) -> Step
     """The same for single add-ons: each that is almost paid stays, and all while a payment is in question."""
     assert expired.registration is not None, "it is about this one"
     asked, nearly, spec = payment_of(found).questions, _nearly_paid_addons(found), context.event.spec
-    until_ms = spec.ends_ms() if asked else spec.starts_ms()
+    until_ms = spec.planned_end_ms() if asked else spec.planned_start_ms()
     seats, stays = list(expired.registration.seats), 0
     for index, (seat, gone) in enumerate(zip(found.seats, expired.registration.seats, strict=True)):
         if seat.active and not gone.active and (asked or nearly[seat.number]) and until_ms > context.now_ms:

@@ -165,7 +165,7 @@ def correct_hold(context: Context, body: CorrectHold) -> StepResult:
 def corrected_end_ms(context: Context, found: Registration, until_ms: int, ahead_ms: int) -> int:
     """When a hold until `until_ms` ends, if log time was `ahead_ms` ahead when the registration changed."""
     usual_s = hold_s(context.event_state, found)
-    if usual_s is not None and until_ms == context.event.spec.ends_ms():
+    if usual_s is not None and until_ms == context.event.spec.planned_end_ms():
         until_ms = max(until_ms, found.changed_ms + usual_s * 1000)
     from_now_ms = context.now_ms + until_ms - found.changed_ms
     until_ms = max(context.now_ms, min(until_ms - ahead_ms, from_now_ms))

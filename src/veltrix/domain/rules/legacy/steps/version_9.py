@@ -55,7 +55,7 @@ def _passed_on(context: Context, body: Transfer) -> StepResult:
 
 def has_passed(event: Event, now_ms: int) -> bool:
     """Whether an event is over or cancelled, so that nobody needs a ticket for it."""
-    return event.status is EventStatus.CANCELLED or event.spec.ends_ms() <= now_ms
+    return event.status is EventStatus.CANCELLED or event.spec.planned_end_ms() <= now_ms
 
 
 def _following(context: Context, body: Transfer) -> StepResult:

@@ -1,0 +1,38 @@
+"""The time at which an event, a day or a slot takes place, which is unknown after a postponement.
+
+`starts_ms` and `ends_ms` return an `EventTime`, so the type checker finds every reader that forgets a
+postponement. `planned_start_ms` and `planned_end_ms` return the stored time even if it was abandoned. They
+serve to sort, measure and move, and to name the old time. They do not tell whether anything has happened.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class UnknownTime:
+    """A time that was abandoned and has no replacement. `Formatter` shows it as the old one."""
+
+    abandoned_ms: int
+
+
+EventTime = int | UnknownTime
+"""Milliseconds since the epoch, if known."""
+
+
+@dataclass(frozen=True, slots=True)
+class Abandonment:
+    """When an event was postponed, and when it was cancelled without having got a new date."""
+
+    postponed_ms: int
+    cancelled_ms: int
+
+
+def is_reached(time: EventTime, now_ms: int) -> bool:
+    """Whether the time has come. An unknown time never does."""
+    return isinstance(time, int) and time <= now_ms
+
+
+def known_or(time: EventTime, default_ms: int) -> int:
+    return time if isinstance(time, int) else default_ms

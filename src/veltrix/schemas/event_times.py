@@ -1,0 +1,47 @@
+"""Interprets the times of the API's event for the console, like `domain/events/times.py`."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from msgspec import UnsetType
+
+from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.events.times import EventTime, UnknownTime
+from veltrix.schemas.days import DayOut
+
+
+class EventTimes:
+    """A mixin of `EventOut`, whose fields keep the abandoned times of a postponed event."""
+
+    __slots__ = ()
+
+    time_zone: str
+    starts_at: str
+    start_time: str
+    end_time: str
+    days: list[DayOut]
+    held_days: list[str] | UnsetType
+    undated: bool | UnsetType
+
+    def actual(self, time: str) -> EventTime:
+        """Interpret a time of the event, or of one of its days or slots, which may be abandoned."""
+        moment = datetime.fromisoformat(time)
+        at_ms = round(moment.timestamp() * 1000) if moment.tzinfo else instant_ms(time, self.time_zone)
+        held = (day for day in self.days if day.key in (self.held_days or ()))
+        is_known = not self.undated or any(day.starts_at[:16] <= time[:16] <= day.ends_at for day in held)
+        return at_ms if is_known else UnknownTime(at_ms)
+
+    @property
+    def start(self) -> EventTime:
+        return self.actual(self.start_time)
+
+    @property
+    def end(self) -> EventTime:
+        return self.actual(self.end_time)
+
+    @property
+    def resumes_at(self) -> str:
+        """The local start that a new date replaces: that of the first day which was not held."""
+        days = (day for day in self.days if not day.cancelled and day.key not in (self.held_days or ()))
+        return next((day.starts_at for day in days), self.starts_at)
