@@ -56,7 +56,7 @@ class RegistrationService:
             base.ports.access, base.ports.clock, base.settings, base.state, base.meters
         )
 
-        pages = page_renderer(base, features)
+        self.pages = pages = page_renderer(base, features)
         public_events = PublicEvents(base, features, pages)
         self._preloader = public_events.preloader
         waiting_pages = WaitingPages(base.ports, base.state, base.submitter.random_bytes, base.meters, pages)

@@ -134,6 +134,13 @@ def test_importing_the_embedded_app_does_not_import_the_http_service(tmp_path):
     assert result.returncode == 0, result.stderr
 
 
+@pytest.mark.parametrize("service", ["processing", "ticker"])
+def test_service_without_pages_or_mails_does_not_import_them(tmp_path, service):
+    code = f"import sys, veltrix.app.cluster, veltrix.app.cluster_services.{service}; print(*sys.modules)"
+    modules = subprocess.check_output([sys.executable, "-c", code], env=environment(tmp_path), text=True)
+    assert not {"jinja2", "veltrix.notification", "veltrix.payments", "veltrix.server"} & set(modules.split())
+
+
 def test_version_is_printed_by_command_option_and_json(run_in_process):
     output = run_in_process("version").stdout
     assert re.fullmatch(rf"veltrix {re.escape(__version__)} \([0-9a-f]{{8}}\)\n", output)

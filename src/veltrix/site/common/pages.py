@@ -131,6 +131,11 @@ class Pages:
         self._environment.globals["language_names"] = language_names
         self._environment.globals["mail_domains"] = " ".join(DOMAINS)
 
+    def compile_templates(self) -> None:
+        """Compile all templates now, so that the first buyers do not wait for that."""
+        for name in self._environment.list_templates():
+            self._environment.get_template(name)
+
     @Operation(
         "GET", "/assets/{name}", "asset", "A file of the pages", documented=False,
         open_to=Audience.EVERYBODY, always_served=True,
