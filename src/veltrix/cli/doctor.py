@@ -73,7 +73,13 @@ def doctor(
         raise typer.Exit(ExitCode.NEGATIVE)
 
 
-def may_stop(file: ConfigFile = None, as_json: Json = False) -> None:
+def may_stop(
+    file: ConfigFile = None,
+    wait_s: Annotated[
+        int, typer.Option("--wait", metavar="SECONDS", min=0, max=86_400, help="Wait so long for a yes.")
+    ] = 0,
+    as_json: Json = False,
+) -> None:
     """Say whether one host may be stopped now.
 
     Exit code 1 if an engine or a service lacks redundancy, or a disk is nearly full.
@@ -86,7 +92,7 @@ def may_stop(file: ConfigFile = None, as_json: Json = False) -> None:
     from veltrix.ops.findings import State
     from veltrix.ops.preflight.maintenance import examine_maintenance
 
-    results = asyncio.run(examine_maintenance(config))
+    results = asyncio.run(examine_maintenance(config, wait_s))
     passed = all(result.state is State.OK for result in results)
     if as_json:
         print_json({"ok": passed, "looks": [asdict(result) for result in results]})

@@ -213,6 +213,7 @@ WAL_ARCHIVE_BEHIND_S: Final = 300.0
 WAL_DROP_REPORTED_S: Final = 300.0  # long enough for an alert, even if a new backup follows at once
 DISK_REPORT_TTL_S: Final = 300
 REDUNDANT_COPIES: Final = 3
+REDUNDANCY_POLL_S: Final = 2.0  # while `may-stop` waits
 STANDBY_LAG_MAX_BYTES: Final = 64 * 2**20  # each switch of WAL segments skips up to 16 MiB
 CERTIFICATE_MARGIN_S: Final = 21 * 86_400.0
 PROBE_TIMEOUT_S: Final = 5.0

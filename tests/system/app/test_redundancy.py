@@ -130,6 +130,15 @@ async def test_last_process_of_a_service_may_not_be_stopped(cluster):
     await wait_for(cluster.config, ALLOWED)
 
 
+async def test_waiting_ends_with_redundancy_or_with_the_remaining_reasons(cluster):
+    await cluster.run("ticker")
+    await wait_for(cluster.config, "ticker has only one process")
+    waiting = asyncio.create_task(examine_maintenance(cluster.config, HANG_TIMEOUT_S))
+    assert "ticker has only one process" in str(await examine_maintenance(cluster.config, wait_s=1))
+    await cluster.run("ticker")
+    assert ALLOWED in str(await waiting)
+
+
 async def test_nearly_full_disk_is_known_on_the_other_hosts(cluster, monkeypatch):
     async def check_on(host, free_bytes, expected):
         monkeypatch.setattr(host_disks.socket, "gethostname", lambda: host)
@@ -142,7 +151,7 @@ async def test_nearly_full_disk_is_known_on_the_other_hosts(cluster, monkeypatch
 
 
 async def test_command_forbids_stopping_a_host_of_single_engines(cluster):
-    code, out, err = await cluster.veltrix("cluster", "may-stop", "--json")
+    code, out, err = await cluster.veltrix("cluster", "may-stop", "--wait", "1", "--json")
     assert code == 1, err
     assert [result["said"] for result in json.loads(out)["looks"]] == [
         "fewer than three copies are configured for Kafka, PostgreSQL, etcd",

@@ -71,6 +71,7 @@ def properties(node: KafkaNode, nodes: Sequence[KafkaNode]) -> dict[str, str]:
         # A node shares its machine, and nobody stores offsets or transactions in Kafka.
         "offsets.topic.num.partitions": "1",
         "transaction.state.log.num.partitions": "1",
+        "metadata.max.idle.interval.ms": "10000",  # all nodes write and apply each empty record
         "num.network.threads": "2",
         "num.io.threads": "4",
         "log.cleaner.dedupe.buffer.size": "4194304",

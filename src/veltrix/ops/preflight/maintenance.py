@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
+import time
 from functools import partial
 from typing import Final
 
 from veltrix.config import Config
+from veltrix.domain import limits
 from veltrix.observability.problems import ProblemKind
 from veltrix.ops.findings import CheckResult, ok, skipped, warning
 from veltrix.ops.preflight.problems import run_checks
@@ -14,13 +17,13 @@ from veltrix.ports.errors import PortError
 _NAME: Final = "maintenance"
 
 
-async def examine_maintenance(config: Config) -> list[CheckResult]:
-    """Return the reasons against stopping a host, followed by the verdict.
+async def examine_maintenance(config: Config, wait_s: float = 0.0) -> list[CheckResult]:
+    """Return the reasons against stopping a host that remain after `wait_s`, followed by the verdict.
 
     Disks count, because the other hosts keep more WAL while one is away.
     """
     try:
-        reasons = await _reasons_against_stopping(config)
+        reasons = await _reasons_against_stopping(config, time.monotonic() + wait_s)
     except PortError as error:
         reasons = [skipped(ProblemKind.REDUNDANCY, str(error), "correct the settings of the engines")]
     if reasons:
@@ -28,18 +31,22 @@ async def examine_maintenance(config: Config) -> list[CheckResult]:
     return [ok(_NAME, "one host may be stopped: all copies of Kafka, PostgreSQL and etcd are current")]
 
 
-async def _reasons_against_stopping(config: Config) -> list[CheckResult]:
+async def _reasons_against_stopping(config: Config, deadline_s: float) -> list[CheckResult]:
     from veltrix.adapters.etcd import EtcdClient
     from veltrix.app.engines import etcd_settings, kafka_settings
     from veltrix.app.problems.host_disks import check_disks
+    from veltrix.app.problems.monitor import Checks
     from veltrix.app.problems.redundancy import RedundancyCheck
 
     etcd = EtcdClient(etcd_settings(config))
     try:
         redundancy = RedundancyCheck(config, kafka_settings(config, "veltrix-check"), etcd)
-        reasons = await run_checks(
-            {ProblemKind.REDUNDANCY: redundancy, ProblemKind.DISK: partial(check_disks, etcd)}
-        )
+        checks: Checks = {ProblemKind.REDUNDANCY: redundancy, ProblemKind.DISK: partial(check_disks, etcd)}
+        while True:
+            reasons = await run_checks(checks)
+            if not reasons or time.monotonic() >= deadline_s:
+                break
+            await asyncio.sleep(limits.REDUNDANCY_POLL_S)
     finally:
         await etcd.close()
     if redundancy.unchecked:

@@ -4,9 +4,11 @@ test_deployment.py runs a cluster with the files.
 """
 
 import asyncio
+import json
 import re
 import socket
 import subprocess
+from contextlib import asynccontextmanager
 
 import httpx
 import pytest
@@ -14,7 +16,8 @@ from starlette.responses import Response
 
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.cluster.guide import write_inputs
-from tests.support.programs import program
+from tests.support.platform import POLL_S
+from tests.support.programs import installed, program
 from tests.support.serving import served_app
 from veltrix.ops.cluster_files.hosts import open_credentials, write_archives
 from veltrix.ops.cluster_files.inputs import read_inputs
@@ -54,43 +57,106 @@ def test_load_balancer_and_scripts_are_valid(root):
     run("sh", "-n", root / "etc/veltrix/etcd-users.sh")
 
 
-async def test_request_survives_a_stopped_process_behind_another_hosts_load_balancer(root):
-    """One HAProxy plays both hosts. No health check has noticed the stopped process yet."""
+@asynccontextmanager
+async def load_balancer(root, replacements):
+    """Yield a client of one HAProxy, which plays two hosts: requests to the second come back to it."""
     file = root / "etc/haproxy/haproxy.cfg"
-    async with served_app(Response("served")) as url:
-        with (
-            socket.create_server(("127.0.0.1", 0)) as public,
-            socket.create_server(("127.0.0.1", 0)) as internal,
-        ):
-            for pattern, replacement in {
-                r"    (user|group|default-server|server 127.0.0.3|bind :::443|http-request redirect) .*": "",
-                r"(?s)listen metrics.*": "",
-                "/etc/veltrix": f"{root}/etc/veltrix",
-                "bind :::80 v4v6": f"bind fd@{public.fileno()}",
-                "bind :8443": f"bind fd@{internal.fileno()}",
-                "127.0.0.2:8443": f"127.0.0.1:{internal.getsockname()[1]}",
-                "registration 127.0.0.1:8080": "registration unix@stopped",
-                "127.0.0.1:8080": url.removeprefix("http://"),
-            }.items():
-                file.write_text(re.sub(pattern, replacement, file.read_text()))
-            descriptors = [public.fileno(), internal.fileno()]
+    with socket.create_server(("127.0.0.1", 0)) as public, socket.create_server(("127.0.0.1", 0)) as internal:
+        for pattern, replacement in {
+            r"    (user|group|server 127.0.0.3|bind :::443|http-request redirect) .*": "",
+            r"(?s)listen metrics.*": "",
+            "/etc/veltrix": f"{root}/etc/veltrix",
+            "/run/haproxy/": "unix@",
+            "bind :::80 v4v6": f"bind fd@{public.fileno()}",
+            "bind :8443": f"bind fd@{internal.fileno()}",
+            "127.0.0.2:8443": f"127.0.0.1:{internal.getsockname()[1]}",
+            **replacements,
+        }.items():
+            file.write_text(re.sub(pattern, replacement, file.read_text()))
+        process = await asyncio.create_subprocess_exec(
+            program("haproxy"), "-f", file, pass_fds=[public.fileno(), internal.fileno()], cwd=root
+        )
+        try:
             address = f"http://127.0.0.1:{public.getsockname()[1]}"
-            process = await asyncio.create_subprocess_exec(
-                program("haproxy"), "-f", file, pass_fds=descriptors, cwd=root
-            )
-            try:
-                async with httpx.AsyncClient(base_url=address, timeout=HANG_TIMEOUT_S) as client:
-                    assets = [await client.get("/assets/kit.css") for _ in range(10)]
-                    orders = [await client.post("/line/event") for _ in range(10)]
-            finally:
-                process.terminate()
-                await process.wait()
+            async with httpx.AsyncClient(base_url=address, timeout=HANG_TIMEOUT_S) as client:
+                yield client
+        finally:
+            process.terminate()
+            await process.wait()
+
+
+async def test_drained_process_leaves_all_load_balancers_without_refusing_a_request(root):
+    hook = (root / "usr/local/sbin/veltrix-service-hook").read_text().replace("/run/haproxy/", "")
+
+    async def order_during(step, ready_servers):
+        script = f"cd {root}; MAINPID=1\n{hook}"
+        running = asyncio.create_task(asyncio.to_thread(run, "bash", "-c", script, "hook", step))
+        async with asyncio.timeout(HANG_TIMEOUT_S):
+            while (await client.post("/line/event")).raise_for_status().headers["ready"] != ready_servers:  # noqa: ASYNC110
+                await asyncio.sleep(POLL_S)
+        await running
+
+    async with served_app(Response("served")) as url:
+        replacements = {
+            "127.0.0.1:8080": url.removeprefix("http://"),
+            "default_backend ready": r"\g<0>\n    http-response set-header Ready %[nbsrv(ready)]",
+        }
+        async with load_balancer(root, replacements) as client:
+            assert (await client.get("/")).headers["ready"] == "2"
+            await order_during("drain", ready_servers="0")
+            await order_during("end-drain", ready_servers="2")
+
+
+async def test_request_survives_a_stopped_process_behind_another_hosts_load_balancer(root):
+    """No health check has noticed the stopped process yet."""
+    async with served_app(Response("served")) as url:
+        replacements = {
+            "    default-server .*": "",
+            "registration 127.0.0.1:8080": "registration unix@stopped",
+            "127.0.0.1:8080": url.removeprefix("http://"),
+        }
+        async with load_balancer(root, replacements) as client:
+            assets = [await client.get("/assets/kit.css") for _ in range(10)]
+            orders = [await client.post("/line/event") for _ in range(10)]
     assert {response.status_code for response in assets} == {200}
     # Only the browser may repeat a POST.
     assert {(order.status_code, "veltrix-waiting" in order.headers) for order in orders} == {
         (200, False),
         (503, True),
     }
+
+
+async def test_one_process_waits_until_both_standbys_stream(root, etcd_server):
+    def publish(key, value):
+        run(program("etcdctl"), "--endpoints", address, "put", f"/service/{root.name}/{key}", value)
+
+    def publish_member(name, **state):
+        publish(
+            f"members/{name}", json.dumps({"conn_url": f"postgres://{name}/db", "state": "running", **state})
+        )
+
+    address, settings, listings = etcd_server, root / "patroni.yml", root / "listings"
+    settings.write_text(json.dumps({"scope": root.name, "etcd3": {"hosts": [address]}}))
+    publish("config", json.dumps({"synchronous_mode": "quorum"}))
+    publish("leader", "a")
+    publish("sync", json.dumps({"leader": "a", "sync_standby": "b,c", "quorum": 1}))
+    publish_member("a")
+    publish_member("b", replication_state="streaming")
+    publish_member("c", replication_state="in archive recovery")
+    listings.touch()
+    patronictl = installed("patroni") / "bin/patronictl"
+    script = (root / "usr/local/sbin/veltrix-host").read_text().replace("/usr/local", f"{root}/usr/local")
+    recording = f"""sh -c '"$0" "$@" | tee {listings}' {patronictl} --config-file {settings}"""
+    script = re.sub(r"PATRONICTL=.*", f"PATRONICTL=({recording})", script)
+    waiting = asyncio.create_task(
+        asyncio.to_thread(run, "bash", "-c", script, "host", "call", "standbys_stream")
+    )
+    while listings.read_text().count("in archive recovery") < 2:
+        assert not waiting.done()
+        await asyncio.sleep(POLL_S)
+    assert not waiting.done()
+    publish_member("c", replication_state="streaming")
+    await waiting
 
 
 def test_backups_are_encrypted_and_expire(root):
