@@ -137,7 +137,8 @@ test-extended: engines ## run the other tests of continuous integration, in abou
 
 # Each of these needs the whole machine.
 CONTAINER_TESTS := $(patsubst %,tests/system/%.py,cluster/test_three_hosts cluster/test_absent_hosts \
-	cluster/test_deployment cluster/test_deployed_failover deploy/test_containers deploy/test_kubernetes)
+	cluster/test_deployment cluster/test_deployed_failover cluster/test_routine_work deploy/test_containers \
+	deploy/test_kubernetes)
 test-full: tools ## run all tests, slow ones too, with every planted bug and fault and more examples (several hours)
 	$(PYTEST) tests $(ALONGSIDE) --durations=10 --full $(addprefix --ignore ,$(CONTAINER_TESTS))
 	$(PYTEST) $(CONTAINER_TESTS) --full
@@ -192,7 +193,7 @@ tools: $(DEV)
 	@$(INSTALL) $(SOME)
 
 ##@ Measure
-.PHONY: bench rehearse bench-cluster bench-notify bench-simulate
+.PHONY: bench rehearse bench-cluster bench-hosts bench-notify bench-simulate
 
 README_FIGURES := journey onsale paid --rounds 2 --typing 10 --buyers 400
 bench: $(DEV) ## measure the README's figures, within ten minutes (ALL=1: every benchmark, in up to two hours)
@@ -216,6 +217,11 @@ rehearse: $(DEV) ## measure a cluster's recovery from faults, in about 15 minute
 # Speed of a cluster on this machine, and where the time goes (QUICK=1: only checks that it works).
 bench-cluster: engines
 	@$(BIN)/python -m benchmarks.cluster $(if $(QUICK),--quick)
+
+# Buyers' waits during routine work on three containers, as root (REPEAT=1; WORKS="control reboot": only these).
+bench-hosts: $(DEV)
+	@$(INSTALL) kafka seaweedfs pebble
+	@REPEAT=$(or $(REPEAT),3) $(PYTEST) --capture=no tests/system/cluster/test_routine_work.py
 
 # Mails and webhooks a second for each core (QUICK=1: only checks that it works).
 bench-notify: $(DEV)

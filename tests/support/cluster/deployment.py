@@ -8,9 +8,10 @@ import subprocess
 from collections import deque
 from contextlib import asynccontextmanager
 
-from tests.support.cluster.guide import PUBLIC_NAME, SMALL_JVM
+from tests.support.cluster.guide import PUBLIC_NAME
 from tests.support.cluster.machines import NAMES, OUTSIDER
 from tests.support.cluster.mirror import MIRROR_URL, Mirror
+from tests.support.cluster.shared_cores import drop_ins
 from tests.support.docs.server.wheel import build_wheel
 from tests.support.paths import ROOT
 from tests.support.programs import installed
@@ -33,7 +34,7 @@ async def deployable(site, tools, monkeypatch):
     machines.files |= {
         "etc/apt/sources.list": f"deb {MIRROR_URL}/debian {release} main\n",
         "etc/dpkg/dpkg.cfg.d/tests": "force-unsafe-io\n",
-        "etc/systemd/system/veltrix-kafka.service.d/shared-cores.conf": SMALL_JVM,
+        **drop_ins(),
         "etc/systemd/system/ssh.service.d/shared-cores.conf": "[Service]\nNice=5\n",
         "root/.ssh/authorized_keys": _set_up_ssh(site),
     }

@@ -19,6 +19,7 @@ from aiosmtpd.smtp import SMTP, AuthResult
 
 from tests.support.cluster.machines import NAMES, OUTSIDER, PROVIDERS, Machines
 from tests.support.cluster.releases import released_file
+from tests.support.cluster.shared_cores import drop_ins
 from tests.support.docs import pages
 from tests.support.docs.server.debian import install
 from tests.support.docs.server.wheel import build_wheel
@@ -41,14 +42,6 @@ MANUAL_STEPS = (
     "Replace a machine",
 )
 """Sections that only the guide of 1.0.0 has. Their commands must keep working."""
-SMALL_JVM = (
-    '[Service]\nNice=-15\nEnvironment="JAVA_OPTIONS=-Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"\n'
-)
-"""A systemd drop-in that limits Kafka's JVM.
-
-With full JIT compilation, brokers on shared cores miss heartbeats. The priority replaces the unit's
-CPUWeight, which has no effect in these containers.
-"""
 
 
 def blocks(heading, language="sh"):
@@ -75,9 +68,9 @@ def install_programs(image, tools, checkout=ROOT):
     shutil.copytree(tools.engines_directory / "kafka", home / release / "libs")
     subprocess.run(["tar", "-czf", f"{release}.tgz", release], cwd=home, check=True)
     install(image, "".join(blocks("Install the programs")))
-    drop_ins = image / "etc/systemd/system/veltrix-kafka.service.d"
-    drop_ins.mkdir()
-    (drop_ins / "shared-cores.conf").write_text(SMALL_JVM)
+    for path, text in drop_ins().items():
+        (image / path).parent.mkdir(exist_ok=True)
+        (image / path).write_text(text)
 
 
 class RoundRobinTransport(httpx2.AsyncHTTPTransport):

@@ -1,13 +1,27 @@
 """Lets simulated browsers order and pay while a test maintains a cluster."""
 
 import asyncio
+import time
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 
 from veltrix.lab.browsers.command import execute
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.browsers.pages import Result
 from veltrix.lab.load.options import SINGLES_ONLY, Gaps, LoadOptions
 from veltrix.lab.rehearsal.journeys import longest_wait_s
+
+
+@dataclass
+class Waits:
+    longest_first_s: list[float]
+    slowest_arrival: str
+    """The time at which the buyer with the longest wait arrived, for a look into the logs."""
+
+    def __str__(self):
+        waits_s = self.longest_first_s
+        median_s = waits_s[len(waits_s) // 2]
+        return f"{len(waits_s)} buyers, median {median_s} s, longest {waits_s[:8]} at {self.slowest_arrival}"
 
 
 @asynccontextmanager
@@ -37,7 +51,9 @@ async def paying_browsers(url, shop, api_key, provider, report_waits):
         has_ended = True
     report = browsing.result()
     waits_s = sorted((round(longest_wait_s([visit]), 1) for visit in report.visits), reverse=True)
-    report_waits(f"{len(waits_s)} buyers, median {waits_s[len(waits_s) // 2]} s, longest {waits_s[:8]}")
+    slowest = max(report.visits, key=lambda visit: longest_wait_s([visit]))
+    arrived_s = time.time() - (time.monotonic_ns() - slowest.arrived_ns) / 1e9
+    report_waits(Waits(waits_s, time.strftime("%T", time.localtime(arrived_s))))
     breaches = [finding for finding in report.orders.findings if finding.breaches]
     assert not breaches, breaches
     assert set(report.results) == {Result.TICKET}, report.results

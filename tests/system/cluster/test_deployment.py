@@ -11,7 +11,6 @@ import re
 import signal
 import subprocess
 import time
-from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -29,7 +28,9 @@ from veltrix.ops.cluster_files.passwords import DATABASE_ROLES, Passwords
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(7200)]
 
-PROCESS_IDS = "on_all \"systemctl show --property MainPID 'veltrix*' haproxy | grep '=[1-9]' | sort\""
+# The timers' jobs, such as the upkeep and the backup after a switchover, come and go.
+DAEMONS = "haproxy veltrix-{etcd,kafka,postgres,failover,prometheus,alertmanager,grafana} 'veltrix@*'"
+PROCESS_IDS = f"on_all \"systemctl show --property MainPID {DAEMONS} | grep '=[1-9]' | sort\""
 PERMANENT_VALUES = """on_all 'sha256sum /etc/veltrix/master.key /etc/veltrix/ca.pem /etc/pgbackrest.conf
     grep -o "cluster-id [^ ]*" /usr/local/sbin/veltrix-host'"""
 
@@ -54,7 +55,9 @@ async def refusal_of(site, command):
 
 
 def while_browsers_pay(sale, record, work):
-    return paying_browsers(PUBLIC_URL, sale.shop, sale.api_key, sale.site.provider, partial(record, work))
+    return paying_browsers(
+        PUBLIC_URL, sale.shop, sale.api_key, sale.site.provider, lambda waits: record(work, str(waits))
+    )
 
 
 async def served_certificates(site, *ports, names=NAMES):

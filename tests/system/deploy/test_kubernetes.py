@@ -251,7 +251,7 @@ async def test_cluster_sells_while_it_is_upgraded_and_scaled(
         await shop.connect_stripe(API_KEY, SIGNING_SECRET)
 
         def while_browsers_pay(work):
-            return paying_browsers(URL, shop, key, provider, partial(record_property, work))
+            return paying_browsers(URL, shop, key, provider, lambda waits: record_property(work, str(waits)))
 
         async with while_browsers_pay("upgrade"):
             notes = await helm(node, "upgrade", f"--reuse-values {MONITORING}")

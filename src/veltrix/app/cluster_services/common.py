@@ -52,6 +52,15 @@ class ServiceProcess:
     """Lists the current problems."""
 
 
+def watched_engines(
+    metrics: Metrics, postgres: Postgres, log_probe: Probe, coordinator: EtcdCoordinator
+) -> EngineChecks:
+    """Return the checks of all three engines, and export their results."""
+    checks = EngineChecks({"ledger": postgres.probe, "log": log_probe, "etcd": coordinator.check})
+    watch_engines(metrics, checks, coordinator)
+    return checks
+
+
 def with_engines(
     metrics: Metrics,
     service: Service,
@@ -62,13 +71,12 @@ def with_engines(
     diagnose: Callable[[], Iterable[Diagnosis]] = tuple,
 ) -> ServiceProcess:
     """Build a process that is ready while its engines respond and it holds its lease."""
-    engine_checks = EngineChecks({"ledger": postgres.probe, "log": log_probe, "etcd": coordinator.check})
+    engine_checks = watched_engines(metrics, postgres, log_probe, coordinator)
     checks = checks | {
         "ledger_answers": lambda: engine_checks.answers["ledger"],
         "log_answers": lambda: engine_checks.answers["log"],
         "lease_held": lambda: not coordinator.unsure,
     }
-    watch_engines(metrics, engine_checks, coordinator)
 
     def all_problems() -> Iterator[Diagnosis]:
         yield from engine_checks.diagnose()

@@ -19,14 +19,12 @@ from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sql.order_rows import SqlOrderRows
-from veltrix.app.cluster_services.common import ServiceProcess, check_erasures
+from veltrix.app.cluster_services.common import ServiceProcess, check_erasures, watched_engines
 from veltrix.app.connections import Connections
 from veltrix.app.disk_check import free_space
 from veltrix.app.engines import (
-    EngineChecks,
     EngineSetup,
     shared_signer,
-    watch_engines,
 )
 from veltrix.app.http_server import with_cors
 from veltrix.app.log_check import LogCheck
@@ -93,7 +91,7 @@ async def build(setup: EngineSetup, port: int, connections: Connections) -> Serv
     await check_erasures(setup, ledger, keys)
     log_check = LogCheck(log, ledger, feed, kafka)
     await log_check.check()
-    engines = EngineChecks({"ledger": postgres.probe, "log": kafka.check, "etcd": coordinator.check})
+    engines = watched_engines(metrics, postgres, kafka.check, coordinator)
 
     def diagnose() -> list[Diagnosis]:
         problems = [*engines.diagnose(), *setup.diagnose_clocks(), *connections.diagnose()]
@@ -132,7 +130,6 @@ async def build(setup: EngineSetup, port: int, connections: Connections) -> Serv
     await asyncio.to_thread(service.pages.compile_templates)
     alerts = await _build_alerts(setup, etcd, ports, service.diagnose)
     watch_registration(metrics, service)
-    watch_engines(metrics, engines, coordinator)
 
     def apply(config: Config) -> None:
         apply_logging(config)

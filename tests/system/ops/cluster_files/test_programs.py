@@ -92,7 +92,7 @@ async def test_drained_process_leaves_all_load_balancers_without_refusing_a_requ
         script = f"cd {root}; MAINPID=1\n{hook}"
         running = asyncio.create_task(asyncio.to_thread(run, "bash", "-c", script, "hook", step))
         async with asyncio.timeout(HANG_TIMEOUT_S):
-            while (await client.post("/line/event")).raise_for_status().headers["ready"] != ready_servers:  # noqa: ASYNC110
+            while (await client.post("/line/event")).raise_for_status().headers["ready"] != ready_servers:  # noqa: ASYNC110 - no signal
                 await asyncio.sleep(POLL_S)
         await running
 

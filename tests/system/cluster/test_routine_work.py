@@ -1,0 +1,113 @@
+"""Measures the buyers' waits during routine work on three deployed hosts; run it with `make bench-hosts`.
+
+The waits are printed, not asserted. The test fails if a buyer gets no ticket, or sees an error page.
+"""
+
+# ruff: noqa: T201 - the measurements are printed
+
+import asyncio
+import os
+import time
+import zipfile
+from collections import defaultdict
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from tests.support.cluster.deployment import EMPTY_HOST, deployable
+from tests.support.cluster.guide import PUBLIC_URL, blocks, prepared_site
+from tests.support.cluster.guide_sale import open_sale
+from tests.support.cluster.machines import NAMES
+from tests.support.cluster.paying_browsers import paying_browsers
+from tests.support.cluster.shared_cores import used_cores
+from tests.support.docs.server.debian import debian
+from tests.support.paths import ROOT
+from veltrix.lab.rehearsal.cpu_pressure import CpuPressure
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(14_400)]
+
+COMMANDS = {
+    "control": "sleep 45",
+    "update": blocks("Update Veltrix or its settings")[0],
+    "reboot": blocks("Patch and reboot")[0],
+    "passwords": blocks("Change the passwords")[0],
+    "certificates": blocks("Renew the internal certificates")[0],
+}
+WORKS = os.environ.get("WORKS", "").split() or list(COMMANDS)
+REPEAT = int(os.environ.get("REPEAT", "1"))
+JOURNALS = ROOT / "var/bench-hosts"
+SETTLING_S = 75
+"""After a start, registration goes on reading the log for a minute."""
+IDLE_S = 30
+"""One round of the upkeep timer and of Prometheus's rules."""
+
+
+def change_package(site):
+    """The hosts install a package with another checksum from scratch, as they do a new release."""
+    (package,) = site.machines.directory.glob("dist/*.whl")
+    with zipfile.ZipFile(package, "a") as archive:
+        archive.comment += b"newer "
+
+
+async def measure_idle_hosts(machines):
+    await asyncio.sleep(SETTLING_S)
+    totals = []
+    for _ in range(REPEAT):
+        cores = await used_cores(machines, IDLE_S)
+        totals.append(sum(cores.values()))
+        units = ", ".join(f"{unit} {used:.3f}" for unit, used in cores.items())
+        print(f"idle: {totals[-1]:.2f} cores ({units})", flush=True)
+    return max(totals)
+
+
+async def measure(sale, work):
+    """Return the longest wait and the CPU pressure."""
+    site, pressure, began_s, reports = sale.site, CpuPressure(), time.monotonic(), []
+    if work == "update":
+        change_package(site)
+    async with paying_browsers(PUBLIC_URL, sale.shop, sale.api_key, site.provider, reports.append):
+        await site.shell(f"nice {COMMANDS[work]}")  # an operator's computer takes no CPU from the hosts
+    (waits,), share = reports, pressure.share()
+    percent = "unknown" if share is None else f"{share:.0%}"
+    print(f"{work}: {time.monotonic() - began_s:.0f} s, CPU pressure {percent}, {waits}", flush=True)
+    return waits.longest_first_s[0], percent
+
+
+def print_table(runs_by_work, idle_cores):
+    print("| work | longest wait | each run | CPU pressure |\n|---|---|---|---|")
+    for work, runs in runs_by_work.items():
+        waits_s, pressures = zip(*runs, strict=True)
+        print(f"| {work} | {max(waits_s)} s | {', '.join(map(str, waits_s))} | {', '.join(pressures)} |")
+    print(f"Three idle hosts use {idle_cores:.2f} cores, with Prometheus and Alertmanager on each.")
+
+
+def keep_journals(machines, folder):
+    for name in NAMES:
+        (folder / f"{name}.log").write_text(machines.run(name, "journalctl --output short-precise").stdout)
+
+
+async def test_everybody_gets_a_ticket_during_routine_work(engine_tools, monkeypatch):
+    assert set(WORKS) <= set(COMMANDS)
+    JOURNALS.mkdir(parents=True, exist_ok=True)
+    with (
+        TemporaryDirectory(prefix="veltrix-test-hosts-", dir="/var/tmp") as directory,
+        debian(Path(directory, "debian"), "trixie", EMPTY_HOST) as image,
+    ):
+        async with (
+            prepared_site(Path(directory), image) as site,
+            deployable(site, engine_tools, monkeypatch) as mirror,
+        ):
+            mirror.publish_grafana(version=1)
+            await site.follow("Deploy")
+            sale, runs_by_work = await open_sale(site), defaultdict(list)
+            await sale.buy()
+            idle_cores = await measure_idle_hosts(site.machines)
+            try:
+                for work in WORKS * REPEAT:
+                    run = await measure(sale, work)
+                    runs_by_work[work].append(run)
+            finally:
+                print_table(runs_by_work, idle_cores)
+                keep_journals(site.machines, JOURNALS)
+            await sale.assert_works()
