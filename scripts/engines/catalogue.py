@@ -105,6 +105,7 @@ _TESTS = (
     _from_debian("nginx", "nginx", "sbin/nginx", "nginx -v"),
     _from_debian("pgbackrest", "pgbackrest", "bin/pgbackrest", "pgbackrest version"),
     _from_debian("pgbouncer", "pgbouncer", "sbin/pgbouncer", "pgbouncer --version"),
+    _from_debian("shellcheck", "shellcheck", "bin/shellcheck", "shellcheck --version"),
     _from_conda("node", "nodejs", "24.16.0", "node"),
     _from_conda("ntfy", "ntfy", "2.21.0", "ntfy"),
     _from_conda("old-litestream", "litestream", "0.5.10"),  # servers that began with 0.9.0 have it

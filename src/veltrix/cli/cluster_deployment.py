@@ -15,6 +15,7 @@ from veltrix.cli.cluster_hosts import (
     Hosts,
     check_certificate,
     copy_reminder,
+    warn_of_omitted_mails,
 )
 from veltrix.cli.common.options import Json
 
@@ -49,6 +50,7 @@ def deploy(
 
     with _deployment(directory, hosts or (), package, is_recovery=install_only) as deployment:
         deployment.run("install" if install_only else "deploy")
+    warn_of_omitted_mails(deployment.inputs)
     if install_only:
         _report(as_json, "The hosts have all programs and files.", copy_reminder(directory))
         return

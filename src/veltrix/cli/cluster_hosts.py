@@ -49,6 +49,7 @@ def generate(
     archives = [str(path) for path in write_archives(directory, inputs)]
     if inputs.public_certificate is None and read_acme_account(credentials.directory) is None:
         warn(f"Browsers will not trust the site until {directory / PUBLIC_CERTIFICATE} has its certificate.")
+    warn_of_omitted_mails(inputs)
     if as_json:
         print_json({"archives": archives})
         return
@@ -57,6 +58,14 @@ def generate(
 
 def copy_reminder(directory: Path) -> str:
     return f"Keep a private copy of {directory}, apart from the backups, which are unreadable without it."
+
+
+def warn_of_omitted_mails(inputs: Inputs) -> None:
+    from veltrix.cli.common.output import warn
+    from veltrix.ops.cluster_files.alert_mails import omission_reason
+
+    if reason := omission_reason(inputs.settings):
+        warn(f"Alertmanager sends no mails, because {reason}. You still get the built-in alerts.")
 
 
 def check_certificate(directory: Path, inputs: Inputs, *, only_warn: bool) -> None:

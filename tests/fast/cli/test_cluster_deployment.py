@@ -73,6 +73,23 @@ def test_valid_certificate_is_accepted(operator, name):
     assert operator.run(*DEPLOY) == (0, "")
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "reason"),
+    [
+        ("[smtp]", '[smtp]\nsecurity = "tls"\nport = 2465', "at port 465"),
+        ("[smtp]", "[smtp]\nport = 465", "at port 465"),
+        ("[smtp]", '[smtp]\nmicrosoft_tenant = "acme"', "OAuth"),
+        ("you@", "zoë@", "ASCII"),
+    ],
+)
+def test_mails_that_alertmanager_cannot_send_are_omitted_with_the_reason(operator, old, new, reason):
+    settings = operator.directory / "settings.toml"
+    settings.write_text(settings.read_text().replace(old, new))
+    code, warning = operator.run(*DEPLOY)
+    assert (code, "Alertmanager sends no mails" in warning, reason in warning) == (0, True, True)
+    assert b"smarthost" not in (operator.directory / f"{NAMES[0]}.tar").read_bytes()
+
+
 def test_mistyped_host_can_be_corrected(operator):
     operator.failing = "inspect"
     assert operator.run("deploy", "a.intrenal", *DEPLOY[2:])[0] == 3

@@ -1,7 +1,7 @@
 """Serves the downloads of `veltrix cluster deploy` to machines that reach only the test host.
 
-Kafka's archive is built from the jars of `make engines`. Grafana's repository has a stand-in, which only
-records its calls. Debian's packages are fetched from the test host's package source.
+Kafka's archive is built from the jars of `make engines`. Grafana's repository has a stand-in.
+Debian's packages are fetched from the test host's package source.
 """
 
 import ssl
@@ -21,12 +21,7 @@ from tests.support.paths import ROOT
 
 MIRROR_URL = "https://mirror.example.org:8443"
 GRAFANA_CALLS = "/var/lib/veltrix-grafana/calls"
-_GRAFANA = f"""#!/bin/sh
-echo "$1 $GF_SERVER_HTTP_ADDR $GF_SECURITY_ADMIN_PASSWORD $(cat)" >>{GRAFANA_CALLS}
-[ $1 = server ] || exit 0
-touch $GF_PATHS_DATA/grafana.db
-exec sleep infinity
-"""
+GRAFANA = "#!/usr/bin/python3\n" + (ROOT / "tests/support/cluster/grafana_stand_in.py").read_text()
 
 
 def _run(*command):
@@ -36,6 +31,9 @@ def _run(*command):
 class Mirror:
     def __init__(self, directory):
         self.files = directory / "files"
+        self.kafka_downloads = 0
+        self.broken_downloads = 0
+        """How many of the first downloads of Kafka break off."""
         self._directory = directory
         self.files.mkdir(parents=True)
         self._gpg("--passphrase=", "--quick-generate-key", "Test mirror", "ed25519", "sign")
@@ -77,7 +75,7 @@ class Mirror:
         control = f"Package: grafana\nVersion: {version}\nArchitecture: all\nDescription: A stand-in\n"
         source, repository = self._directory / "grafana", self.files / "grafana"
         _write(source / "DEBIAN/control", control).parent.chmod(0o755)
-        _write(source / "usr/share/grafana/bin/grafana", _GRAFANA).chmod(0o755)
+        _write(source / "usr/share/grafana/bin/grafana", GRAFANA).chmod(0o755)
         _write(repository / "gpg.key", (self.files / "KEYS").read_text())
         _run("chmod", "-R", "a+rX", source)
         _run("dpkg-deb", "--build", source, package := repository / "grafana.deb")
@@ -95,7 +93,7 @@ class Mirror:
         context.load_cert_chain(tls.identity)
         with ThreadingHTTPServer((address, 8443), partial(_Handler, directory=self.files)) as server:
             server.socket = context.wrap_socket(server.socket, server_side=True)
-            server.debian_url = debian_url
+            server.mirror, server.debian_url = self, debian_url
             Thread(target=server.serve_forever, daemon=True).start()
             try:
                 yield
@@ -113,6 +111,15 @@ class _Handler(SimpleHTTPRequestHandler):
         if self.path.startswith("/simple/"):  # each project's page lists all files, from which pip chooses
             self.path = f"/python/{self.path.rpartition('/')[2]}"
         super().do_GET()
+
+    def copyfile(self, source, outputfile):
+        mirror, is_kafka = self.server.mirror, self.path.endswith(".tgz")
+        mirror.kafka_downloads += is_kafka
+        if is_kafka and mirror.kafka_downloads <= mirror.broken_downloads:
+            outputfile.write(source.read(100))
+            self.close_connection = True
+        else:
+            super().copyfile(source, outputfile)
 
     def _send_debian_file(self):
         try:

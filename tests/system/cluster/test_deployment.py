@@ -23,6 +23,7 @@ from tests.support.cluster.machines import NAMES, OUTSIDER
 from tests.support.cluster.mirror import GRAFANA_CALLS
 from tests.support.cluster.paying_browsers import paying_browsers
 from tests.support.cluster.releases import RELEASES, check_out
+from tests.support.docs import pages
 from tests.support.docs.server.debian import debian
 from veltrix.ops.cluster_files.passwords import DATABASE_ROLES, Passwords
 
@@ -84,6 +85,7 @@ async def refuse_an_altered_download(site, mirror):
 
 async def deploy(site):
     await site.follow("Deploy")
+    assert site.outputs[-1].count("data source answers") == len(NAMES)
     assert len(await served_certificates(site, 443)) == count_issued_certificates(site.machines) == 1
 
 
@@ -164,6 +166,12 @@ async def replace_the_first_host(sale, record):
     async with while_browsers_pay(sale, record, "replace"):
         await site.follow("Replace a host")
     assert (len(await served_certificates(site, 443)), count_issued_certificates(site.machines)) == (1, 2)
+
+
+async def run_commands_of_runbooks(site):
+    commands = re.findall(r"`([^`]*(?:patronictl|etcdctl) [^`]+)`", pages.read(pages.DOCS / "runbooks.md"))
+    for command in (*commands, "patronictl resume"):  # this fails unless the runbooks have paused Patroni
+        await site.shell(f"on_one {command}")
 
 
 async def refuse_work_without_redundancy(site):
@@ -260,6 +268,8 @@ async def test_empty_hosts_become_a_cluster_that_sells_during_routine_work(
             await change_passwords(sale, record_property, is_interrupted=True)
             await renew_public_certificate_without_the_first_host(site)
             await replace_the_first_host(sale, record_property)
+            assert mirror.kafka_downloads == 2  # the altered one, and the one that was kept
+            await run_commands_of_runbooks(site)
             await refuse_work_without_redundancy(site)
             await renew_internal_certificates(sale, record_property)
             await patch_and_reboot(sale, record_property, mirror)

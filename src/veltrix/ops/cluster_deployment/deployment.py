@@ -92,14 +92,18 @@ class Deployment:
             raise PlaybookFailed
 
     def _variables(self) -> dict[str, object]:
-        return msgspec.structs.asdict(self.inputs.deployment) | {
-            "ansible_user": self.inputs.deployment.ssh_user,
+        settings = self.inputs.deployment
+        return msgspec.structs.asdict(settings) | {
+            "ansible_user": settings.ssh_user,
+            "kafka_urls": settings.kafka_urls,
+            "kafka_archive": str(self.package.resolve().with_name(f"kafka-{settings.kafka_version}.tgz")),
             "cluster_directory": str(self.directory.resolve()),
             "package": str(self.package.resolve()),
             "authority_checksum": sha256(
                 (self.credentials.directory / AUTHORITY_FILE).read_bytes()
             ).hexdigest(),
             "password_generation": self.credentials.passwords.generation,
+            "has_smtp_password_file": "password_file" in self.inputs.settings.get("smtp", {}),
             "public_port": URL(self.inputs.public_url).port,
         }
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ipaddress import ip_network
-from typing import Annotated
+from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
@@ -11,6 +11,8 @@ from veltrix.domain import limits
 
 # No spaces or quotes, because the URLs are written into scripts and apt's sources.
 _HttpsUrl = Annotated[str, Meta(pattern=r"^https://[\w.:/@%+~-]+$")]
+_KAFKA_ARCHIVE_URL: Final = "https://archive.apache.org/dist/kafka"
+_KAFKA_CURRENT_URL: Final = "https://dlcdn.apache.org/kafka"
 
 
 class DeploymentSettings(Struct, frozen=True, forbid_unknown_fields=True):
@@ -25,7 +27,7 @@ class DeploymentSettings(Struct, frozen=True, forbid_unknown_fields=True):
     acme_url: _HttpsUrl = "https://acme-v02.api.letsencrypt.org/directory"
     python_index_url: _HttpsUrl = ""
     kafka_version: Annotated[str, Meta(pattern=r"^\d+\.\d+\.\d+$")] = "4.3.1"
-    kafka_url: _HttpsUrl = "https://archive.apache.org/dist/kafka"
+    kafka_url: _HttpsUrl = _KAFKA_ARCHIVE_URL
     kafka_keys_url: _HttpsUrl = "https://downloads.apache.org/kafka/KEYS"
     grafana_url: _HttpsUrl = "https://apt.grafana.com"
     grafana_fingerprint: Annotated[str, Meta(pattern=r"^[0-9A-Fa-f ]{40,}$")] = (
@@ -35,3 +37,10 @@ class DeploymentSettings(Struct, frozen=True, forbid_unknown_fields=True):
     def __post_init__(self) -> None:
         for network in self.trusted_networks:
             ip_network(network)
+
+    @property
+    def kafka_urls(self) -> list[str]:
+        """Apache's archive has every version but is slow, so the server for current releases comes first."""
+        return (
+            [_KAFKA_CURRENT_URL, self.kafka_url] if self.kafka_url == _KAFKA_ARCHIVE_URL else [self.kafka_url]
+        )

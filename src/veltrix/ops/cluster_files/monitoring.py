@@ -16,15 +16,14 @@ from veltrix.observability.provisioning import DASHBOARDS, grafana_dashboards, g
 from veltrix.observability.rules.alerts import rules_file
 from veltrix.observability.rules.model import RUNBOOKS
 from veltrix.observability.yaml import to_yaml
+from veltrix.ops.cluster_files.alert_mails import email_configs
 from veltrix.ops.cluster_files.credentials import Credentials, Files, Tls
-from veltrix.ops.cluster_files.generator import Settings
 from veltrix.ops.cluster_files.inputs import Inputs
 from veltrix.ops.cluster_files.topology import SERVICES, Topology
 
 PORTS: Final = {"scrape": 8444, "grafana": 9130, "prometheus": 9190, "alertmanager": 9193, "gossip": 9194}
 """Not the programs' usual ports, which Kafka or the operator's own monitoring may have."""
 _USER: Final = "monitoring"
-_SMTP_PORTS: Final = {"none": 25, "starttls": 587, "tls": 465}
 
 
 def deploy_directory() -> Path:
@@ -49,7 +48,7 @@ def prometheus_files(directory: Path, topology: Topology, credentials: Credentia
         Target(node.kind, node.name, f"{node.host}:{PORTS['scrape']}")
         for node in topology.nodes_of(*SERVICES)
     ]
-    receiver = {"name": "operator", "email_configs": _email_configs(inputs.settings)}
+    receiver = {"name": "operator", "email_configs": email_configs(inputs)}
     return credentials.issue(_USER, [_USER]) | {
         "prometheus.yml": prometheus_file(
             targets,
@@ -79,24 +78,3 @@ def grafana_files(directory: Path, credentials: Credentials, inputs: Inputs) -> 
 
 def _runbooks(inputs: Inputs) -> str:
     return f"{inputs.public_url}/docs/runbooks.md"
-
-
-def _email_configs(settings: Settings) -> list[object]:
-    """Let Alertmanager use Veltrix's mail account, unless that needs OAuth."""
-    smtp = settings.get("smtp", {})
-    recipient = settings.get("alerts", {}).get("mail_to")
-    if not recipient or "host" not in smtp or "microsoft_tenant" in smtp:
-        return []
-    security = smtp.get("security", "starttls")
-    login = {f"auth_{name}": smtp[name] for name in ("username", "password", "password_file") if name in smtp}
-    return [
-        {
-            "to": recipient,
-            "from": settings.get("notification", {}).get("sender", recipient),
-            "smarthost": f"{smtp['host']}:{smtp.get('port', _SMTP_PORTS[security])}",
-            "require_tls": security == "starttls",
-            "tls_config": {"ca_file": smtp.get("ca_file", "")},
-            "send_resolved": True,
-            **login,
-        }
-    ]

@@ -1,4 +1,4 @@
-"""Tests that HAProxy, pgBackRest, the monitoring and Bash accept the files for a cluster's hosts.
+"""Tests that HAProxy, pgBackRest, the monitoring and ShellCheck accept the files for a cluster's hosts.
 
 test_deployment.py runs a cluster with the files.
 """
@@ -19,6 +19,7 @@ from tests.support.cluster.guide import write_inputs
 from tests.support.platform import POLL_S
 from tests.support.programs import installed, program
 from tests.support.serving import served_app
+from veltrix.ops.cluster_deployment.deployment import PLAYBOOKS
 from veltrix.ops.cluster_files.hosts import open_credentials, write_archives
 from veltrix.ops.cluster_files.inputs import read_inputs
 from veltrix.ops.cluster_files.public_certificate import create_acme_account
@@ -31,8 +32,11 @@ def root(tmp_path, request):
     (directory / "backup.conf").write_text(
         f"[global]\nrepo1-path={tmp_path}/backups\nlock-path={tmp_path}/locks"
     )
-    if getattr(request, "param", None) == "ACME":
-        create_acme_account(open_credentials(directory).directory)
+    if getattr(request, "param", None) == "all options":
+        credentials = open_credentials(directory)
+        create_acme_account(credentials.directory)
+        credentials.passwords.changed().save(credentials.directory)
+        (directory / "deployment.toml").write_text("early_failover = true")
     archive = write_archives(directory, read_inputs(directory, ["127.0.0.1", "127.0.0.2", "127.0.0.3"]))[0]
     run("tar", "--extract", "--no-same-owner", "--file", archive, "--directory", tmp_path)
     return tmp_path
@@ -44,17 +48,25 @@ def run(*command):
     return result.stdout
 
 
-@pytest.mark.parametrize("root", ["supplied", "ACME"], indirect=True)
-def test_load_balancer_and_scripts_are_valid(root):
+@pytest.mark.parametrize("root", ["supplied", "all options"], indirect=True)
+def test_load_balancer_is_valid(root):
     """HAProxy loads its configuration and certificates without a warning."""
     file = root / "etc/haproxy/haproxy.cfg"
     lines = [line for line in file.read_text().splitlines() if not line.startswith(("    user", "    group"))]
     file.write_text("\n".join([*lines, ""]).replace("/etc/veltrix", f"{root}/etc/veltrix"))
     (root / "etc/veltrix/haproxy/acme.pem").symlink_to("placeholder.pem")
     run(program("haproxy"), "-c", "-dW", "-f", file)
-    for script in (root / "usr/local/sbin/veltrix-host", *(root / "usr/local/lib/veltrix").iterdir()):
-        run("bash", "-n", script)
-    run("sh", "-n", root / "etc/veltrix/etcd-users.sh")
+
+
+@pytest.mark.parametrize("root", ["supplied", "all options"], indirect=True)
+def test_scripts_pass_shellcheck(root):
+    """The libraries are checked as parts of veltrix-host, whose variables they share."""
+    scripts = [*root.glob("usr/local/sbin/*"), *PLAYBOOKS.glob("files/*.sh")]
+    libraries = root / "usr/local/lib/veltrix"
+    run(
+        program("shellcheck"), "--external-sources", "--check-sourced", f"--source-path={libraries}", *scripts
+    )
+    run(program("shellcheck"), "--shell=sh", *root.glob("etc/**/*.sh"))
 
 
 @asynccontextmanager

@@ -5,7 +5,8 @@
     states: "{{ groups.all | map('extract', hostvars, 'state') }}"
   tasks:
     - name: Read the state
-      ansible.builtin.script: files/inspect.sh {{ groups.all | difference([inventory_hostname]) | sort | join(' ') }}
+      ansible.builtin.script: >-
+        files/inspect.sh {{ inventory_hostname }} {{ groups.all | difference([inventory_hostname]) | sort | join(' ') }}
       register: inspection
       changed_when: false
 

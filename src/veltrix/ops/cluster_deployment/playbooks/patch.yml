@@ -3,6 +3,8 @@
 - name: Prepare the patches
   hosts: all
   tasks:
+    - ansible.builtin.import_tasks: tasks/names.yml
+
     - name: Download the patches
       ansible.builtin.command: veltrix-host step download_patches
 

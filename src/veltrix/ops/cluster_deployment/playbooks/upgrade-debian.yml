@@ -47,6 +47,8 @@
     - name: Switch to the new programs
       ansible.builtin.command: veltrix-host step activate_files
 
+    - ansible.builtin.import_tasks: tasks/names.yml
+
     - name: Reboot
       ansible.builtin.reboot:
 

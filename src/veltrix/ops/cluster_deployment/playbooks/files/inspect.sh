@@ -1,13 +1,16 @@
 #!/bin/bash
-# Prints the state of this host as YAML, and changes nothing. The arguments are the other hosts' names.
+# Prints the state of this host as YAML, and changes nothing. The arguments are its name and the other hosts' names.
 
 answer() { if "$@" >/dev/null 2>&1; then echo true; else echo false; fi; }
 
+# shellcheck source=/dev/null
 source /etc/os-release
 cat <<END
 system: "$ID ${VERSION_ID:-}"
 authority_checksum: "$([ ! -e /etc/veltrix/ca.pem ] || sha256sum /etc/veltrix/ca.pem | cut -d ' ' -f 1)"
 password_generation: $(cat /etc/veltrix/password-generation 2>/dev/null || echo 0)
+kafka_version: "$(printf '%s\n' /opt/kafka{,.next}/libs/* | sed -En 's/.*kafka_2.13-([0-9.]+)[.]jar$/\1/p' |
+    sort --version-sort | tail -n 1)"
 has_data: $(answer compgen -G '/var/lib/veltrix-*/data*')
 has_etcd_data: $(answer test -e /var/lib/veltrix-etcd/data)
 is_deployed: $(answer test -e /var/lib/veltrix-host/services)
@@ -20,8 +23,9 @@ ssh_ports: [$({
     systemctl --quiet is-active ssh.socket && systemctl show --value --property Listen ssh.socket |
         sed -En 's/.*:([0-9]+) .*/\1/p'
 } | sort -u | paste -sd ,)]
+resolves_own_name: $(answer getent ahostsv4 "$1")
 addresses:
 END
-for host; do
+for host in "${@:2}"; do
     echo "  '$host': [$(getent ahostsv4 "$host" | cut -d ' ' -f 1 | grep -v '^127[.]' | sort -u | paste -sd ,)]"
 done

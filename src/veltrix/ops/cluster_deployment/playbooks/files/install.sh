@@ -10,6 +10,7 @@ trap 'rm -r "$PWD"' EXIT
 export DEBIAN_FRONTEND=noninteractive GNUPGHOME=$PWD
 
 VERSIONS=/opt/veltrix-programs
+KAFKA_ARCHIVE=/opt/veltrix-kafka.tgz
 PACKAGES=(
     python3-venv default-jre-headless postgresql pgbackrest etcd-server etcd-client haproxy nftables uacme
     prometheus prometheus-alertmanager ca-certificates curl gpg openssl unzip fonts-noto-core fonts-noto-cjk
@@ -18,8 +19,11 @@ PACKAGES=(
 fail() { echo "$*" >&2; exit 1; }
 is_installed() { [ "$(dpkg-query --show --showformat '${db:Status-Status}' "$1" 2>/dev/null)" = installed ]; }
 apt_get() { apt-get --quiet --yes --no-install-recommends -o DPkg::Lock::Timeout=600 "$@"; }
-download() { curl --fail --silent --show-error --location --connect-timeout 20 --speed-time 60 --output "$2" "$1"; }
 gpg() { command gpg --batch --quiet --no-autostart "$@"; }
+
+download() { # URL FILE [OPTION...]
+    curl --fail --silent --show-error --location --connect-timeout 20 --speed-time 60 --output "${@:2}" "$1"
+}
 
 link_next() { # NAME DIRECTORY
     [ ! "/opt/$1.next" -ef "$2" ] || return 0
@@ -43,7 +47,7 @@ debian_packages() {
     [ -e /opt/postgresql ] || ln -sT /usr/lib/postgresql/* /opt/postgresql
     groupadd --force --system veltrix
     for user in veltrix-{registration,processing,ticker,notification,prometheus}; do
-        id $user &>/dev/null || useradd --system --gid veltrix --shell /usr/sbin/nologin $user
+        id "$user" &>/dev/null || useradd --system --gid veltrix --shell /usr/sbin/nologin "$user"
     done
     for user in kafka veltrix-grafana; do id $user &>/dev/null || useradd --system --shell /usr/sbin/nologin $user; done
     install -d -m 700 /var/lib/veltrix-host
@@ -75,20 +79,43 @@ python_programs() { # PACKAGE [INDEX_URL]
     ln -sf /opt/veltrix/bin/veltrix /usr/local/bin/
 }
 
-# Never installs an older version than the host has.
-kafka() { # VERSION URL KEYS_URL
-    local name=kafka_2.13-$1
-    for jar in /opt/kafka{,.next}/libs/kafka_2.13-*[0-9].jar; do
-        if [ -e "$jar" ] && dpkg --compare-versions "$(basename "${jar##*-}" .jar)" ge "$1"; then return; fi
+# Continues a download whose connection breaks. curl itself repeats what the server refuses for the moment.
+download_with_retries() { # URL FILE
+    local status
+    for pause_s in 0 2 5 10 30; do
+        sleep $pause_s
+        download "$1" "$2" --continue-at - --retry 2 && return || status=$?
+        [ "$status" != 22 ] || break # an error response
+        [ "$status" != 33 ] || rm "$2" # the server cannot continue
     done
-    download "$3" keys
-    download "$2/$1/$name.tgz.asc" signature
-    download "$2/$1/$name.tgz" archive
-    gpg --import keys || true # the file may have keys that gpg no longer accepts
-    gpg --verify signature archive || fail "$name.tgz is not signed by a key in $3"
-    mkdir -p $VERSIONS
-    tar --extract --no-same-owner --file archive --directory $VERSIONS "$name/libs"
-    link_next kafka "$VERSIONS/$name"
+    return 1
+}
+
+# Provides KAFKA_ARCHIVE from the installed version, or else from the first URL that has the release.
+obtain_kafka() { # VERSION KEYS_URL URL...
+    local name=kafka_2.13-$1
+    if [ -e "/opt/kafka/libs/$name.jar" ]; then
+        tar --create --gzip --file archive --directory /opt kafka/libs
+    else
+        download_with_retries "$2" keys || fail "cannot download $2; check kafka_keys_url"
+        for url in "${@:3}"; do
+            download_with_retries "$url/$1/$name.tgz.asc" signature &&
+                download_with_retries "$url/$1/$name.tgz" archive && break
+            rm -f signature archive
+        done
+        [ -e archive ] || fail "cannot download $name.tgz from ${*:3}; check kafka_url and kafka_version"
+        gpg --import keys || true # the file may have keys that gpg no longer accepts
+        gpg --verify signature archive || fail "$name.tgz is not signed by a key in $2"
+    fi
+    install -m 644 archive $KAFKA_ARCHIVE
+}
+
+kafka() { # VERSION
+    local directory=$VERSIONS/kafka_2.13-$1
+    mkdir -p "$directory"
+    tar --extract --no-same-owner --file $KAFKA_ARCHIVE --directory "$directory" --strip-components 1 \
+        --wildcards '*/libs' || fail "if package/kafka-$1.tgz in the cluster's directory is damaged, delete it"
+    link_next kafka "$directory"
 }
 
 # Apt gets the repository only once that has worked, so that an unreachable one does not disturb patches.
@@ -106,6 +133,26 @@ grafana() { # URL FINGERPRINT
     cp veltrix-grafana.list /etc/apt/sources.list.d/
     apt_get install grafana
     echo "changed: grafana"
+}
+
+# With manage_etc_hosts, cloud-init replaces /etc/hosts at each boot, and a provider's setting overrides ours.
+# So its template gets the entries for these names, unless the operator has put them there.
+host_names() { # NAME...
+    local template=/etc/cloud/templates/hosts.debian.tmpl mark='# copied from /etc/hosts by Veltrix'
+    [ -e $template ] || return 0
+    grep -vF "$mark" $template >original
+    cp original new
+    for name; do
+        [ -n "$(addresses_of "$name" original)" ] || addresses_of "$name" /etc/hosts | sed "s|$| $name $mark|" >>new
+    done
+    cmp --silent new $template && return
+    cp new $template
+    echo "changed: $template"
+}
+
+addresses_of() { # NAME FILE
+    sed 's/#.*//' "$2" |
+        awk -v name="$1" '{ for (i = 2; i <= NF; i++) if (tolower($i) == name && !seen[$1]++) print $1 }'
 }
 
 generated_files() { # ARCHIVE

@@ -1,3 +1,5 @@
+- ansible.builtin.import_tasks: names.yml
+
 - name: Write the firewall's rules
   ansible.builtin.template:
     src: firewall.nft.j2

@@ -9,10 +9,7 @@
     dest: /var/lib/veltrix-host/{{ package | basename }}
     mode: "0600"
 
-- name: Install Kafka
-  ansible.builtin.script: files/install.sh kafka {{ kafka_version }} {{ kafka_url }} {{ kafka_keys_url }}
-  register: result
-  changed_when: "'changed: ' in result.stdout"
+- ansible.builtin.import_tasks: kafka.yml
 
 - name: Install Veltrix and Patroni
   ansible.builtin.script: >-
