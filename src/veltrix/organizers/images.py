@@ -47,7 +47,11 @@ _ACCEPTED_TYPES: Final = (
 )
 _VECTOR_TYPES: Final = ("image/svg+xml", "application/pdf", "application/postscript")
 _LIMITS: Final = Limits(
-    limits.IMAGE_MEMORY_MAX_BYTES, limits.PICTURE_MAX_BYTES, limits.IMAGE_CPU_S, limits.IMAGE_TOTAL_S
+    limits.IMAGE_MEMORY_MAX_BYTES,
+    limits.PICTURE_MAX_BYTES,
+    limits.IMAGE_CPU_S,
+    limits.IMAGE_TOTAL_S,
+    confined_to=(encode_logo.__module__, "pi_heif.heif", "PIL.AvifImagePlugin", "PIL.WebPImagePlugin"),
 )
 _ENCODERS: Final[dict[str, Task]] = {"logo": encode_logo, "picture": encode_picture}
 _WIDTHS: Final = {"logo": limits.LOGO_MAX_WIDTH, "picture": limits.PICTURE_MAX_PIXELS}

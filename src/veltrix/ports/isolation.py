@@ -46,6 +46,9 @@ class Limits:
     total_s: float
     background: bool = False
     warm_s: float = 0
+    confined_to: tuple[str, ...] = ()
+    """If set, the task's module and those that load shared libraries. Where the system allows it, the task
+    can then open no file but installed Python code."""
 
 
 class Isolation(Protocol):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
 
@@ -52,3 +53,18 @@ def process_id(source: BinaryIO, output: BinaryIO, folder: str) -> None:
     if source.read():
         Path(folder, "left").touch()
     output.write(b"%d" % os.getpid())
+
+
+def use_file(source: BinaryIO, output: BinaryIO, _folder: str) -> None:
+    """Report what this process can do with the file whose path is the input."""
+    path = Path(source.read().decode())
+    actions = {
+        b"read ": path.read_bytes,
+        b"list ": lambda: list(path.parent.iterdir()),
+        b"write ": lambda: path.write_bytes(b""),
+        b"delete ": path.unlink,
+    }
+    for name, action in actions.items():
+        with suppress(PermissionError):
+            action()
+            output.write(name)

@@ -12,17 +12,21 @@ import signal
 import sys
 import tempfile
 from dataclasses import replace
+from io import BytesIO
 
 import psutil
 import pytest
+from PIL import Image
 
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance import tasks
 from tests.support.conformance.isolation_examples import LIMITS, content
 from tests.support.paths import ROOT
 from tests.support.platform import POLL_S
-from veltrix.adapters.isolation import Processes, processes
+from veltrix.adapters.isolation import Processes, landlock, processes
 from veltrix.adapters.memory import MemoryIsolation
+from veltrix.organizers import images
+from veltrix.organizers.image_encoding import encode_picture
 from veltrix.ports.isolation import Limit, TaskFailed
 
 WARM_LIMITS = replace(LIMITS, warm_s=3_600)
@@ -144,3 +148,28 @@ async def test_worker_exits_after_using_its_memory_or_cpu_budget(monkeypatch, li
     """Otherwise earlier tasks could use up the limits of later ones."""
     monkeypatch.setattr(processes, limit, 0)
     assert not psutil.pid_exists(await worker_pid(Processes(max_concurrent=1)))
+
+
+@pytest.mark.skipif(not landlock.version(), reason="this system has no Landlock")
+async def test_the_decoder_of_images_cannot_use_the_data_directory(tmp_path, monkeypatch):
+    """The data directory is even on the module search path, as after `python -m` in that directory."""
+    key = tmp_path / "master.key"
+    key.write_text("secret")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert images._LIMITS.confined_to
+    confined = replace(images._LIMITS, confined_to=(*images._LIMITS.confined_to, tasks.__name__))
+    for limits, possible in (confined, b""), (LIMITS, b"read list write delete "):
+        with await Processes(max_concurrent=1).run(tasks.use_file, content(bytes(key)), limits) as output:
+            assert output.read() == possible
+
+
+@pytest.mark.parametrize("image_format", ["HEIC", "PNG", "JPEG", "WEBP", "AVIF", "TIFF", "GIF", "BMP"])
+async def test_the_confined_decoder_reads_every_format(image_format):
+    upload, expected = BytesIO(), BytesIO()
+    if image_format == "HEIC":
+        upload.write((ROOT / "tests/support/organizers/photo.heic").read_bytes())
+    else:
+        Image.new("RGB", (40, 30), "teal").save(upload, image_format)
+    encode_picture(BytesIO(upload.getvalue()), expected, "")
+    with await Processes(1).run(encode_picture, content(upload.getvalue()), images._LIMITS) as output:
+        assert output.read() == expected.getvalue() != b"no_image\n"

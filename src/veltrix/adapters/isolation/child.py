@@ -13,7 +13,10 @@ import sys
 import threading
 import time
 from contextlib import suppress
+from pathlib import Path
 from typing import Final
+
+from veltrix.adapters.isolation import landlock
 
 EXIT_OUT_OF_MEMORY: Final = 70
 EXIT_TOO_LARGE: Final = 71
@@ -26,7 +29,7 @@ _BACKGROUND_NICENESS: Final = 19
 """The lowest priority, for tasks that no user is waiting for."""
 
 
-def main(folder: str, channel_fd: str, *limits: str) -> int:
+def main(folder: str, channel_fd: str, confined_to: str, *limits: str) -> int:
     """Run tasks until one fails, and return the exit code.
 
     `limits` holds the memory limit in bytes, the file size limit in bytes, the CPU limit in seconds, and
@@ -42,6 +45,8 @@ def main(folder: str, channel_fd: str, *limits: str) -> int:
     ):
         with suppress(ValueError, OSError):  # macOS has no limit on address space
             resource.setrlimit(kind, (soft_limit, soft_limit + margin))
+    if confined_to:  # before any thread starts, which would stay unrestricted
+        _confine(folder, confined_to.split())
     threading.Thread(target=_end_with_parent, args=(folder,), daemon=True).start()
     inherited_bytes = _peak_bytes()
     channel = socket.socket(fileno=int(channel_fd))
@@ -56,6 +61,17 @@ def main(folder: str, channel_fd: str, *limits: str) -> int:
         if error.errno not in (errno.EFBIG, errno.ENOSPC):
             raise
         return EXIT_TOO_LARGE
+
+
+def _confine(folder: str, modules: list[str]) -> None:
+    """Load the modules with their shared libraries, and keep access only to the places of installed code.
+
+    `sys.path` would be too much: it may include a working directory that has the service's data.
+    """
+    code_folders = {Path(os.__file__).parent}
+    for name in modules:
+        code_folders.add(Path(str(importlib.import_module(name).__file__)).parents[name.count(".")])
+    landlock.confine((folder, *code_folders))
 
 
 def _run_next_task(channel: socket.socket, folder: str) -> None:

@@ -133,7 +133,7 @@ async def _start_worker(limits: Limits) -> _Worker:
         with other_end:
             process = await asyncio.create_subprocess_exec(
                 *(sys.executable, "-P", "-m", "veltrix.adapters.isolation.child"),
-                *(folder, str(other_end.fileno())),
+                *(folder, str(other_end.fileno()), " ".join(limits.confined_to)),
                 *(str(limits.memory_bytes), str(limits.file_bytes), str(limits.cpu_s)),
                 *(("background",) if limits.background else ()),
                 stdin=asyncio.subprocess.PIPE,  # it closes when this process ends, however it ends

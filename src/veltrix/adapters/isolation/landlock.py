@@ -1,0 +1,60 @@
+"""Restricts a process with Landlock, a sandbox of Linux 5.13 and later that needs no privileges.
+
+The numbers and structures are those of `linux/landlock.h`. They are the same on x86-64 and ARM.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import struct
+import sys
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+_CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
+_ASK_VERSION: Final = 1
+_RULE_PATH_BENEATH: Final = 1
+_SET_NO_NEW_PRIVS: Final = 38
+_READ: Final = 0b1100
+_FILE_ACCESS: Final = 0b1_1111_1110_1111
+"""All rights of version 1, except removing an empty folder: a worker removes its own."""
+_TRUNCATE: Final = 1 << 14
+_TCP: Final = 0b11
+
+
+def version() -> int:
+    """Return the version of Landlock, or 0 if the system lacks or forbids it."""
+    try:
+        return _call("syscall", _CREATE_RULESET, 0, 0, _ASK_VERSION) if sys.platform == "linux" else 0
+    except OSError:
+        return 0
+
+
+def confine(readable_folders: Iterable[str | Path]) -> None:
+    """Let this thread and its future threads open only files in these folders, and only for reading.
+
+    They also lose access to other processes' memory and environment, and from Linux 6.7 on to TCP. Without
+    Landlock, nothing happens.
+    """
+    if not (abi := version()):
+        return
+    denied = struct.pack("=QQ", _FILE_ACCESS | (_TRUNCATE if abi >= 3 else 0), _TCP if abi >= 4 else 0)
+    ruleset = _call("syscall", _CREATE_RULESET, denied, len(denied), 0)
+    for folder in readable_folders:
+        descriptor = os.open(folder, os.O_RDONLY)
+        _call("syscall", _ADD_RULE, ruleset, _RULE_PATH_BENEATH, struct.pack("=Qi", _READ, descriptor), 0)
+        os.close(descriptor)
+    _call("prctl", _SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+    _call("syscall", _RESTRICT_SELF, ruleset, 0)
+    os.close(ruleset)
+
+
+def _call(function: str, *arguments: int | bytes) -> int:
+    """Call a function of the C library. Raises `OSError`."""
+    words = [ctypes.c_long(argument) if isinstance(argument, int) else argument for argument in arguments]
+    result: int = ctypes.CDLL(None, use_errno=True)[function](*words)
+    if result < 0:
+        raise OSError(ctypes.get_errno(), "Landlock failed")
+    return result
