@@ -13,7 +13,7 @@ from veltrix.domain import limits
 from veltrix.domain.organizer_names import FORMER_CANARY_ORGANIZER, ORGANIZER_PATTERN, RESERVED_ORGANIZERS
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.members import Members
-from veltrix.ports.registration import Ports
+from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.brandings import BrandingStore
 from veltrix.web.operations import Operation
 from veltrix.web.problems import FieldFault, invalid_body
@@ -21,8 +21,9 @@ from veltrix.web.requests import HttpRequest, Sendable
 
 
 class AliasChoice:
-    def __init__(self, ports: Ports, members: Members | None) -> None:
+    def __init__(self, ports: Ports, notification: NotificationPorts, members: Members | None) -> None:
         self._ports = ports
+        self._notification_settings = notification.notification_settings
         self._members = members
 
     async def choose(self, earlier: tuple[str, ...], typed: str) -> tuple[str, ...]:
@@ -39,11 +40,16 @@ class AliasChoice:
         return tuple(dict.fromkeys([alias, *filter(None, earlier)]))
 
     async def _is_organizer(self, name: str) -> bool:
+        """Whether any store knows the name. Books and sent mails need an event or a record, which count."""
         return bool(
             name in RESERVED_ORGANIZERS
             or await self._ports.queries.events(EventQuery(name), "", 1)
             or any(key.organizer == name for key in await self._ports.access.keys())
             or (self._members and await self._members.members(name))
+            or await self._ports.documents.has_any(name)
+            or await self._notification_settings.endpoints(name)
+            or await self._notification_settings.templates(name)
+            or await self._notification_settings.suppressions(name, None, 1)
         )
 
 

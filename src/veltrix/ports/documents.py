@@ -84,6 +84,10 @@ class Documents(Protocol):
         """Return matching documents, by descending creation time and then descending id."""
         ...
 
+    async def has_any(self, organizer: str) -> bool:
+        """Return whether the organizer has a document of any kind."""
+        ...
+
     async def latest(self, organizer: str, kind: str, about: Sequence[str]) -> list[Document]:
         """Return the newest document for each `about` value that has one."""
         ...

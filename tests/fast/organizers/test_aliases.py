@@ -8,6 +8,8 @@ from tests.support.console.browsing import Browser, running_console
 from tests.support.console.forms import form_of
 from tests.support.series.series import create_weekly_series
 from veltrix.domain import limits
+from veltrix.ports.documents import Document
+from veltrix.ports.notification.settings import Endpoint, NoticeTemplate, Reason, Suppression
 
 pytestmark = pytest.mark.extended
 
@@ -74,6 +76,18 @@ async def test_invalid_alias_or_name_of_another_organizer_is_refused(alias):
         await sign_in(organizer="only-members")
         assert "/alias" in (response := await choose(platform, alias)).text
         assert response.is_client_error
+
+
+async def test_a_name_that_only_one_store_knows_is_refused():
+    async with joined_doctor() as (platform, _):
+        settings = platform.notification_ports.notification_settings
+        await platform.documents.add([Document("choir", "invoice_details", "details", b"", 1)])
+        await settings.put_endpoint(Endpoint("ep_1", "band", "https://example.org/"))
+        await settings.save_template(NoticeTemplate("opera", "confirmed", "en", 1, "Hello", "Hello", "", 1))
+        await settings.suppress([Suppression("ballet", "0" * 32, "*", Reason.MANUAL, 1)])
+        for name in "choir", "band", "opera", "ballet":
+            assert "/alias" in (await choose(platform, name)).text, name
+        assert (await choose(platform, "cho")).is_success
 
 
 async def test_only_earlier_aliases_can_be_chosen_at_the_limit():

@@ -67,6 +67,10 @@ class MemoryDocuments:
         ]
         return sorted(matches, key=lambda document: (document.created_ms, document.id), reverse=True)[:limit]
 
+    async def has_any(self, organizer: str) -> bool:
+        self._check_open()
+        return any(document.organizer == organizer for document in self._documents.values())
+
     async def latest(self, organizer: str, kind: str, about: Sequence[str]) -> list[Document]:
         pages = [
             await self.documents(Selection(organizer, kind, about=subject), limit=1)

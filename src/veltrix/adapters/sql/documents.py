@@ -95,6 +95,10 @@ class SqlDocuments:
             query += f" AND (created_ms, id) < (${len(values) - 1}, ${len(values)})"
         return await self._read(f"{query} ORDER BY created_ms DESC, id DESC LIMIT $3", *values)
 
+    async def has_any(self, organizer: str) -> bool:
+        query = "SELECT 1 FROM registration.documents WHERE organizer = $1 LIMIT 1"
+        return bool(await self._tables.read(query, organizer))
+
     async def latest(self, organizer: str, kind: str, about: Sequence[str]) -> list[Document]:
         if not about:
             return []

@@ -390,7 +390,7 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
             base.links,
             base.stores.brandings,
             features.images,
-            AliasChoice(base.ports, base.sign_ins.members if base.sign_ins else None),
+            AliasChoice(base.ports, base.notification, base.sign_ins.members if base.sign_ins else None),
         ),
         LegalTextOperations(
             base.settings, base.submitter.gateway, base.stores.brandings, base.stores.legal_texts

@@ -102,6 +102,12 @@ async def test_next_due_time_is_the_earliest_of_each_kind_that_has_one(filled_st
     assert await filled_store.next_due(["job"]) == await filled_store.next_due([]) == {}
 
 
+async def test_an_organizer_is_known_until_the_last_document_is_removed(filled_store):
+    assert [await filled_store.has_any(name) for name in ("other", "oth", "")] == [True, False, False]
+    await filled_store.remove("other", "note", "n1")
+    assert not await filled_store.has_any("other")
+
+
 async def test_documents_are_deleted_by_id_subject_or_expiry(filled_store):
     assert [await filled_store.remove("acme", "job", "n1") for _ in range(2)] == [True, False]
     assert await filled_store.forget("acme", about="") == 0
