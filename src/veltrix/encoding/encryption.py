@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM, AESSIV
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.hmac import HMAC
 
+from veltrix.domain.commands import Actor
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.formatting.sanitizing import code_spellings, code_variants
 
@@ -99,6 +100,8 @@ class Person(msgspec.Struct, omit_defaults=True):
     instead_of: DateBefore | None = None
     decline_note: str = ""
     combined: str = ""
+    metadata_authors: dict[str, Actor] = {}
+    """Who wrote each key of `metadata`. Keys from before 1.2.0 have no author."""
 
     def calendar_uid_and_sequence(self, registration: str, sequence: int) -> tuple[str, int]:
         """The UID and SEQUENCE of the person's calendar entry, after the fact with this sequence number."""

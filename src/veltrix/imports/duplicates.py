@@ -15,6 +15,7 @@ from typing import Final
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
+from veltrix.domain.commands import Actor
 from veltrix.domain.identifiers import REGISTRATION
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
@@ -184,7 +185,9 @@ class DuplicateFinder:
                 registration=current_by_id.get(original.id)
                 or await queries.registration(original.id)
                 or original,
-                order="" if contact is None else str(contact.metadata.get(ORDER_KEY, "")),
+                order=contact.metadata.get(ORDER_KEY, "")
+                if contact and contact.metadata_authors.get(ORDER_KEY) is not Actor.REGISTRANT
+                else "",
             )
             for (command, original), contact in zip(originals, contacts, strict=True)
         ]

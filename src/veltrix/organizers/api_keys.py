@@ -33,6 +33,7 @@ class ApiKeyOut(msgspec.Struct):
     label: str
     created_at: str
     created_by: str | UnsetType = UNSET
+    sponsors: tuple[str, ...] | UnsetType = UNSET
 
 
 class ApiKeyPage(msgspec.Struct):
@@ -126,4 +127,7 @@ class ApiKeyOperations:
 
     async def _response(self, key: ApiKey) -> ApiKeyOut:
         creator = await self._creators.find(key.organizer, key.id)
-        return ApiKeyOut(key.id, sorted(key.scopes), key.label, format_timestamp(key.created_ms), creator)
+        sponsors = await self._creators.sponsors(key.organizer, key.id) or UNSET
+        return ApiKeyOut(
+            key.id, sorted(key.scopes), key.label, format_timestamp(key.created_ms), creator, sponsors
+        )

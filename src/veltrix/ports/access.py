@@ -35,6 +35,8 @@ class ApiKey:
     created_ms: int
     label: str = ""
     events: frozenset[str] = frozenset()
+    sponsors: tuple[str, ...] = ()
+    """For a member's key, the `sponsors` of the session."""
 
     @property
     def is_member(self) -> bool:

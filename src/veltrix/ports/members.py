@@ -54,6 +54,8 @@ class Session:
     created_ms: int
     seen_ms: int
     agent: str = ""
+    sponsors: tuple[str, ...] = ()
+    """The ids of the owners whose sign-in links led to this session."""
 
 
 class Members(Protocol):

@@ -16,6 +16,7 @@ class Creators:
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self._clock = ports.clock
         self._records = RecordStore(ports.documents, signer, ports.entropy, "creator", str)
+        self._sponsors = RecordStore(ports.documents, signer, ports.entropy, "sponsors", tuple[str, ...])
 
     async def member_behind(self, caller: ApiKey) -> str | UnsetType:
         """Return the id of the calling member, or of the member who created the calling key."""
@@ -26,11 +27,22 @@ class Creators:
         record = await self._records.get(organizer, resource_id)
         return UNSET if record is None else record.value
 
+    async def sponsors_behind(self, caller: ApiKey) -> tuple[str, ...]:
+        """Return the sponsors of the calling session, or of the session that created the calling key."""
+        return caller.sponsors if caller.is_member else await self.sponsors(caller.organizer, caller.id)
+
+    async def sponsors(self, organizer: str, resource_id: str) -> tuple[str, ...]:
+        """Return the owners who could have acted in the creator's name, with their sign-in links."""
+        record = await self._sponsors.get(organizer, resource_id)
+        return () if record is None else record.value
+
     async def add(self, caller: ApiKey, resource_id: str) -> None:
+        now_ms = self._clock.now_ms()
+        if sponsors := await self.sponsors_behind(caller):
+            await self._sponsors.add(self._sponsors.new(caller.organizer, resource_id, sponsors, now_ms))
         if member := await self.member_behind(caller):
-            await self._records.add(
-                self._records.new(caller.organizer, resource_id, member, self._clock.now_ms())
-            )
+            await self._records.add(self._records.new(caller.organizer, resource_id, member, now_ms))
 
     async def remove(self, organizer: str, resource_id: str) -> None:
         await self._records.remove(organizer, resource_id)
+        await self._sponsors.remove(organizer, resource_id)

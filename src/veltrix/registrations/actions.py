@@ -60,6 +60,7 @@ from veltrix.ports.registration import Ports
 from veltrix.records.notes import NoteStore
 from veltrix.records.restores import RestoreStore
 from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.metadata import write_metadata
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import (
     Answers,
@@ -435,9 +436,9 @@ class RegistrationOperations:
             cleaned_email(contact.email),
             tag_of(contact.locale or "") or locale,
             answers=body.answers,
-            metadata=body.metadata,
             of_contact=access.link is not None and access.seat is None and access.as_contact,
         )
+        write_metadata(person, body.metadata, request.actor)
         event, registration = access.cached_event.event, access.registration
         if body.seat is not None and await self.transfer_splits_off(
             registration, body.seat, access.cached_event.partition

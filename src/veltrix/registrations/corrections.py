@@ -41,6 +41,7 @@ from veltrix.records.answer_files import AnswerFileStore
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.registrations.consents import record_permissions
+from veltrix.registrations.metadata import write_metadata
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import (
     NOT_ASKED,
@@ -351,8 +352,9 @@ class CorrectionOperations:
         has_other_form = access.seat is None and form_version != access.registration.box.form_version
         difference: DataDifference | UnsetType = UNSET
         if can_compare and _own_details(old) == _own_details(new):
-            if old.metadata != new.metadata or has_other_form:
-                new, difference = msgspec.structs.replace(old, metadata=new.metadata), DataDifference.PRIVATE
+            new = msgspec.structs.replace(old, metadata=new.metadata, metadata_authors=new.metadata_authors)
+            if old != new or has_other_form:
+                difference = DataDifference.PRIVATE
             else:  # an unused copy of the data could escape a concurrent erasure
                 new, difference = Person("", ""), DataDifference.NONE
         return await self._encrypt(new, form_version, access, request), difference
@@ -479,7 +481,12 @@ class CorrectionOperations:
             _merge_answers(form, old_person.answers, body.answers),
         )
         new_person.decline_note, new_person.combined = old_person.decline_note, old_person.combined
-        new_person.metadata = _merge_patch(old_person.metadata, body.metadata)
+        new_person.metadata, new_person.metadata_authors = old_person.metadata, old_person.metadata_authors
+        author = Actor.ORGANIZER if access.link is None else Actor.REGISTRANT
+        metadata_faults = write_metadata(new_person, body.metadata, author)
+        # The decider refuses a buyer's every change to an inactive registration, and that reason comes first.
+        if BookedOccurrence(registration, access.cached_event.event).is_active:
+            faults += metadata_faults
         new_person.consents = old_person.consents if body.consents is None else consents_of(body.consents)
         ticket_count = len(registration.item_numbers())
         attendees = _pad_with_none(old_person.attendees, ticket_count)
@@ -571,10 +578,10 @@ def _keep_withdrawals(changes: ChangeBody, shown: RegistrationOut) -> None:
 
 
 def _changed_fields(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, Any]:
-    """Return the fields of `sent` that differ from `current`. Answers are compared individually."""
+    """Return the fields of `sent` that differ from `current`. Answers and metadata are compared by key."""
     return {
         name: _changed_fields(value, current.get(name, {}))
-        if name == "answers" and isinstance(value, dict)
+        if name in ("answers", "metadata") and isinstance(value, dict)
         else value
         for name, value in sent.items()
         if value != current.get(name)

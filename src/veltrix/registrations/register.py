@@ -45,6 +45,7 @@ from veltrix.ports.system import Clock
 from veltrix.records.answer_files import AnswerFileStore
 from veltrix.registrations.consents import record_permissions
 from veltrix.registrations.invitation_links import InvitationLinks
+from veltrix.registrations.metadata import write_metadata
 from veltrix.schemas.group_tickets import with_whole_groups
 from veltrix.schemas.registration_requests import (
     NOT_ASKED,
@@ -424,6 +425,7 @@ class RegisterHandler:
         body = msgspec.structs.replace(body, seats=with_whole_groups(event.spec, body.seats))
         hashes = cached_event.hashes
         person = person_of(body, locale)
+        write_metadata(person, body.metadata, request.actor)
         person.quiet, person.listed = quiet, listed
         record_permissions(person, form, form_version)
         guests = await self._split_off_guests(cached_event, body, person, email, command_id, form_version)

@@ -447,7 +447,7 @@ def _text_answer_fault(kind: QuestionKind, answer: str) -> str:
 
 
 def person_of(body: RegisterBody, locale: str) -> Person:
-    """Return the personal data of a registration, ready to be encrypted."""
+    """Return the personal data of a registration, except its metadata."""
     contact, tickets = body.contact, body.seats
     person = Person(
         contact.name.strip(), cleaned_email(contact.email), tag_of(contact.locale or "") or locale
@@ -458,7 +458,6 @@ def person_of(body: RegisterBody, locale: str) -> Person:
         if ticket.answers and not person.seat_answers:
             person.seat_answers = [requested.answers or None for requested in tickets]
     person.answers = body.answers
-    person.metadata = body.metadata
     if body.consents:
         person.consents = consents_of(body.consents)
     return person

@@ -18,6 +18,7 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.protocol import entry_id
 from veltrix.domain.events.event import Event, EventSpec, QuestionScope
@@ -225,6 +226,7 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     answers: dict[str, Answer] | UnsetType = UNSET
     form_version: int | UnsetType = UNSET
     metadata: dict[str, str] | UnsetType = UNSET
+    metadata_authors: dict[str, Actor] | UnsetType = UNSET
     consents: list[ConsentOut] | UnsetType = UNSET
     order: str | UnsetType = UNSET
     payment: BalanceOut | UnsetType = UNSET
@@ -625,7 +627,7 @@ def restrict_to_attendee(body: RegistrationOut, number: int, personal_data: Pers
     body.contact = contact_out(holder)
     body.erased = holder is None
     body.answers = {} if holder is None else shown_answers(holder.answers)
-    body.metadata = {}
+    body.metadata, body.metadata_authors = {}, UNSET
     body.consents = []
     body.decline_note = UNSET
 
@@ -705,6 +707,7 @@ def row_out(body: RegistrationOut, personal_data: PersonalData) -> RegistrationO
     body.form_version = personal_data.form_version
     body.answers = {} if person is None else shown_answers(person.answers)
     body.metadata = {} if person is None else person.metadata
+    body.metadata_authors = (person and person.metadata_authors) or UNSET
     body.consents = consents_out(person, body.decided_at)
     body.decline_note = _decline_note(body, person)
     return body

@@ -175,7 +175,13 @@ async def test_a_registration_that_is_sent_back_keeps_files_guests_and_withdrawn
         read = unwrap_registration(await platform.organizer.get(by_id))
         assert read["consents"][0]["withdrawn_at"]
         read["seats"][0]["answers"]["born"] = "2020-02-02"
-        await assert_patch_round_trip(platform.organizer, by_id, metadata={"crm": "7"}, seats=read["seats"])
+        await assert_patch_round_trip(
+            platform.organizer,
+            by_id,
+            metadata={"crm": "7"},
+            metadata_authors={"crm": "organizer"},
+            seats=read["seats"],
+        )
         await assert_patch_round_trip(platform.public, by_link, answers={"photos": False, "cakes": 2})
         assert (await platform.organizer.patch(by_id, json=read | {"id": "reg_other"})).status_code == 422
 

@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-import base64
-import hashlib
 import html
 import io
-import json
 import re
 import secrets
-import struct
 
-import cbor2
 import httpx
-from cryptography.hazmat.primitives.asymmetric import ec
 from PIL import Image
 
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.console.browsing import Browser
+from tests.support.console.passkeys import Authenticator
 from tests.support.filling.platform import RemotePlatform, send
 from tests.support.platform import new_idempotency_key
 
@@ -76,42 +71,9 @@ async def _keys(platform: RemotePlatform) -> None:
 
 async def _passkey(browser: Browser, url: str) -> None:
     """Register a passkey on the account page by simulating a WebAuthn authenticator."""
-
-    def base64url(content: bytes) -> str:
-        return base64.urlsafe_b64encode(content).decode().rstrip("=")
-
     await browser.open("/console/account")
-    options = (await browser.client.get("/console/account/passkey")).json()
-    key = ec.generate_private_key(ec.SECP256R1())
-    credential = secrets.token_bytes(16)
-    point = key.public_key().public_numbers()
-    x, y = (number.to_bytes(32, "big") for number in (point.x, point.y))
-    public_key = cbor2.dumps({1: 2, 3: -7, -1: 1, -2: x, -3: y})  # COSE key: EC2, ES256, P-256
-    rp_id_hash, flags = hashlib.sha256(b"localhost").digest(), b"\x45"  # user present and verified; has key
-    auth_data = (
-        rp_id_hash
-        + flags
-        + struct.pack(">I", 1)  # signature counter
-        + bytes(16)  # authenticator model (AAGUID): unknown
-        + struct.pack(">H", len(credential))
-        + credential
-        + public_key
-    )
-    client = {"type": "webauthn.create", "challenge": options["challenge"], "origin": url}
-    attestation = cbor2.dumps({"fmt": "none", "attStmt": {}, "authData": auth_data})
-    response = {
-        "id": base64url(credential),
-        "rawId": base64url(credential),
-        "type": "public-key",
-        "response": {
-            "clientDataJSON": base64url(json.dumps(client).encode()),
-            "attestationObject": base64url(attestation),
-        },
-        "clientExtensionResults": {},
-    }
-    text = await send(
-        browser, {"name": "Laptop", "credential": json.dumps(response)}, "/console/account/passkey"
-    )
+    credential = await Authenticator(url).create(browser)
+    text = await send(browser, {"name": "Laptop", "credential": credential}, "/console/account/passkey")
     assert "Laptop" in text
 
 

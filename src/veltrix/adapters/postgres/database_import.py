@@ -78,7 +78,7 @@ _COLUMNS: Final[dict[str, tuple[str, int]]] = {
     ),
     "registration.api_keys": ("id organizer scopes secret_hash created_ms label", 1),
     "registration.members": ("id organizer role created_ms address sealed events", 1),
-    "registration.sessions": ("token member created_ms seen_ms agent", 1),
+    "registration.sessions": ("token member created_ms seen_ms agent sponsors", 1),
     "registration.documents": (
         "organizer kind id created_ms event about due_ms expires_ms version content",
         3,

@@ -21,9 +21,10 @@ VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (id) DO UPDATE SET
 """
 _SIGN_IN: Final = "SELECT token, member, expires_ms FROM registration.sign_ins"
 _ADD_SIGN_IN: Final = "INSERT INTO registration.sign_ins (token, member, expires_ms) VALUES ($1, $2, $3)"
-_SESSION: Final = "SELECT token, member, created_ms, seen_ms, agent FROM registration.sessions"
+_SESSION: Final = "SELECT token, member, created_ms, seen_ms, agent, sponsors FROM registration.sessions"
 _ADD_SESSION: Final = """
-INSERT INTO registration.sessions (token, member, created_ms, seen_ms, agent) VALUES ($1, $2, $3, $4, $5)
+INSERT INTO registration.sessions (token, member, created_ms, seen_ms, agent, sponsors)
+VALUES ($1, $2, $3, $4, $5, $6)
 """
 
 
@@ -78,15 +79,15 @@ class SqlMembers:
 
     async def add_session(self, session: Session) -> None:
         row = (session.token, session.member, session.created_ms, session.seen_ms, session.agent)
-        await self._tables.write(_ADD_SESSION, *row)
+        await self._tables.write(_ADD_SESSION, *row, " ".join(session.sponsors))
 
     async def session(self, token: str) -> Session | None:
         rows = await self._tables.read(f"{_SESSION} WHERE token = $1", token)
-        return Session(*rows[0]) if rows else None
+        return _session(rows[0]) if rows else None
 
     async def sessions(self, member: str) -> list[Session]:
         query = f"{_SESSION} WHERE member = $1 ORDER BY seen_ms DESC, token"
-        return [Session(*row) for row in await self._tables.read(query, member)]
+        return [_session(row) for row in await self._tables.read(query, member)]
 
     async def seen(self, token: str, seen_ms: int) -> None:
         query = "UPDATE registration.sessions SET seen_ms = $1 WHERE token = $2"
@@ -103,3 +104,8 @@ class SqlMembers:
 def _member(row: Any) -> Member:
     member, organizer, role, created_ms, address, sealed, events = row
     return Member(member, organizer, Role(role), created_ms, address, sealed, tuple(events.split()))
+
+
+def _session(row: Any) -> Session:
+    token, member, created_ms, seen_ms, agent, sponsors = row
+    return Session(token, member, created_ms, seen_ms, agent, tuple(sponsors.split()))

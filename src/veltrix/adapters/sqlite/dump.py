@@ -197,8 +197,9 @@ _TABLES: Final[dict[str, _Table]] = {
         "members.db",
         "SELECT id, organizer, role, created_ms, address, sealed, events FROM members ORDER BY id",
     ),
+    # Files of 1.1.0 lack the sixth column, `sponsors`.
     "registration.sessions": _Table(
-        "members.db", "SELECT token, member, created_ms, seen_ms, agent FROM sessions ORDER BY token"
+        "members.db", "SELECT *, '' FROM sessions ORDER BY token", lambda row: row[:6]
     ),
     "registration.documents": _Table(
         "documents.db",

@@ -94,7 +94,7 @@ class AccountPages:
             if fields.get("action") == "rename":
                 await self._passkeys.rename(member, fields.get("passkey", ""), name)
                 return visitor.redirect("/console/account", "saved")
-            await self._passkeys.add(member, name, fields.get("credential", ""))
+            await self._passkeys.add(member, name, fields.get("credential", ""), visitor.visit.sponsors)
         return visitor.redirect("/console/account", "passkey_added")
 
     async def _page(self, visitor: Visitor, problem: Problem | None = None) -> HttpResponse:

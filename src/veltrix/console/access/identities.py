@@ -30,6 +30,8 @@ class LinkedAccount(msgspec.Struct):
     issuer: str
     subject: str
     name: str
+    sponsors: tuple[str, ...] = ()
+    """The sponsors of the session that added it."""
 
 
 class Identities:
@@ -47,21 +49,21 @@ class Identities:
         """The accounts that a member is linked with."""
         return await self._records.page(member.organizer, _LINKED_MAX, about=member.id)
 
-    async def members(self, identity: Identity) -> list[Member]:
-        """The members who are linked with an account, in all organizers."""
+    async def members(self, identity: Identity) -> list[tuple[Member, tuple[str, ...]]]:
+        """The members who are linked with an account, in all organizers, and the remaining sponsors."""
         key = _account_key(identity)
         members = []
         for record in await self._index.page(_NO_ORGANIZER, _LINKED_MAX, about=key):
             member = await self._sign_ins.members.member(record.value)
-            if member is not None and await self._records.get(member.organizer, f"{key}.{member.id}"):
-                members.append(member)
+            if member and (linked := await self._records.get(member.organizer, f"{key}.{member.id}")):
+                members.append((member, await self._sign_ins.owners_among(linked.value.sponsors)))
         return members
 
-    async def link(self, member: Member, identity: Identity) -> None:
+    async def link(self, member: Member, identity: Identity, sponsors: tuple[str, ...]) -> None:
         """Link a member with an account. Doing so again changes nothing."""
         key = _account_key(identity)
         now_ms = self._clock.now_ms()
-        value = LinkedAccount(identity.issuer, identity.subject, identity.name)
+        value = LinkedAccount(identity.issuer, identity.subject, identity.name, sponsors)
         record_id = f"{key}.{member.id}"
         # `about` is the secondary key by which `RecordStore.page` finds a record.
         await self._index.add(self._index.new(_NO_ORGANIZER, record_id, member.id, now_ms, about=key))

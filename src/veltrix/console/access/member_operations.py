@@ -76,6 +76,7 @@ class MemberOut(msgspec.Struct):
     seen_at: str | None
     notifications: Notifications
     created_by: str | UnsetType = UNSET
+    sponsors: tuple[str, ...] | UnsetType = UNSET
 
 
 class MemberPage(msgspec.Struct):
@@ -225,8 +226,10 @@ class MemberHandlers:
         "removeMember",
         "Remove a member",
         TEAM,
-        "Signs them out everywhere, and deletes their passkeys. API keys, check-in links and webhook "
-        "endpoints stay: revoke those whose `created_by` is the member, and review those without one.",
+        "Signs them out everywhere, deletes their passkeys, and ends the sessions that began with their "
+        "sign-in links for others. Only the console lists the passkeys that were added there. API keys, "
+        "check-in links and webhook endpoints stay: revoke those whose `created_by` is the member, and "
+        "review those without one, or with the member among their `sponsors`.",
         scope=Scope.ADMIN,
         problems=("unknown_member", "last_owner"),
     )
@@ -246,7 +249,8 @@ class MemberHandlers:
         "createSignInLink",
         "Create a sign-in link for a member",
         TEAM,
-        "It works once, for 15 minutes, while the member who made it is an owner.",
+        "It works once, for 15 minutes. The link and its session end when the member who made it is no "
+        "longer an owner.",
         scope=Scope.ADMIN,
         replay="_replay_link",
         returns="The member, and a link",
@@ -260,16 +264,15 @@ class MemberHandlers:
         """Create the member's sign-in link unless it exists, and save the member id for `_replay_link`."""
         request.result, token = member.id, _link_token(request)
         if await self._sign_ins.find_valid_link(token) is None:
-            await self._sign_ins.create_delegated_link(
-                await self._link_creator(request.organizer_key), member, token
-            )
+            sponsors = await self._link_sponsors(request.organizer_key)
+            await self._sign_ins.create_sponsored_link(member, sponsors, token)
         return await self._link_out(member, token)
 
-    async def _link_creator(self, caller: ApiKey) -> str:
-        """Return the owner behind the caller. A key whose creator is no owner stands for itself."""
+    async def _link_sponsors(self, caller: ApiKey) -> tuple[str, ...]:
+        """Return the owners behind the caller. A key that was kept when they left stands for itself."""
         member_id = await self._creators.member_behind(caller)
-        member = await self._sign_ins.members.member(member_id) if member_id else None
-        return member.id if member and member.role is Role.OWNER else caller.id
+        sponsors = (member_id, *await self._creators.sponsors_behind(caller)) if member_id else ()
+        return sponsors if caller.is_member else await self._sign_ins.owners_among(sponsors)
 
     async def _replay_link(self, request: HttpRequest) -> SignInLink:
         """Rebuild the response for a retried request.
@@ -319,6 +322,7 @@ class MemberHandlers:
             seen_at=format_timestamp(sessions[0].seen_ms) if sessions else None,
             notifications=self._sign_ins.notifications(member),
             created_by=await self._creators.find(member.organizer, member.id),
+            sponsors=await self._creators.sponsors(member.organizer, member.id) or UNSET,
         )
 
 

@@ -28,13 +28,13 @@ from veltrix.console.common.pages import (
     console_form,
     open_page,
 )
+from veltrix.console.common.sessions import sponsors_of
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.encoding.encryption import NONCE_BYTES, DecryptionError, decrypt_secret, encrypt_secret
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Rejected
 from veltrix.ports.identity import Identity, IdentityProvider, Request
-from veltrix.ports.members import Member
 from veltrix.site.common.pages import SECURITY_HEADERS
 from veltrix.web.authorization import Audience
 from veltrix.web.problems import Problem
@@ -143,27 +143,26 @@ class OpenIdPages:
             # The browser may have signed out or switched members while it was at the provider.
             if session is None or session.member.id != attempt.member:
                 raise Problem("openid_refused")
-            await self._identities.link(session.member, identity)
+            await self._identities.link(session.member, identity, session.sponsors)
             location = b"/console/account?done=openid_linked"
             return HttpResponse(303, b"", [(b"location", location), *SECURITY_HEADERS], HTML)
         if attempt.link:
             sign_in_link = await sign_ins.find_valid_link(attempt.link)
             members = [] if sign_in_link is None else await sign_ins.members_for_link(sign_in_link)
             # The account is connected to one member, so the sign-in link must be unambiguous.
-            if len(members) != 1 or not await sign_ins.consume_link(attempt.link):
+            if sign_in_link is None or len(members) != 1 or not await sign_ins.consume_link(attempt.link):
                 raise Problem("openid_refused")
-            await self._identities.link(members[0], identity)
-        else:
-            members = await self._identities.members(identity)
-        if not members:
+            await self._identities.link(members[0], identity, sponsors_of(sign_in_link))
+            return await self.console.begin_session(request, members[0], sponsors_of(sign_in_link))
+        linked = await self._identities.members(identity)
+        if not linked:
             raise Problem("openid_unknown")
-        if len(members) == 1:
-            return await self.console.begin_session(request, members[0])
-        return await self._team_choice_page(request, members)
-
-    async def _team_choice_page(self, request: HttpRequest, members: list[Member]) -> HttpResponse:
-        """Let a person who is a member of several organizers' teams choose one, each by a sign-in link."""
-        links = [(member, await self.console.sign_ins.create_link(member.id)) for member in members]
+        if len(linked) == 1:
+            return await self.console.begin_session(request, *linked[0])
+        # A member of several organizers' teams chooses one, each by a sign-in link.
+        links = [
+            (member, await sign_ins.create_sponsored_link(member, sponsors)) for member, sponsors in linked
+        ]
         return self.console.render(request, "choose_team.html", links=links)
 
     def _authorization_request(self, attempt: Attempt) -> Request:

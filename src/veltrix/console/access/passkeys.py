@@ -47,6 +47,8 @@ class Passkey(msgspec.Struct):
     public_key: bytes
     uses: int = 0
     used_ms: int = 0
+    sponsors: tuple[str, ...] = ()
+    """The sponsors of the session that added it."""
 
 
 class _AuthenticatorResponse(msgspec.Struct, rename="camel"):
@@ -140,7 +142,7 @@ class Passkeys:
             )
         )
 
-    async def add(self, member: Member, name: str, credential_json: str) -> None:
+    async def add(self, member: Member, name: str, credential_json: str, sponsors: tuple[str, ...]) -> None:
         """Store the passkey that a browser made. Raises `Problem` passkey_refused."""
         from webauthn import verify_registration_response
         from webauthn.helpers.exceptions import WebAuthnException
@@ -158,15 +160,21 @@ class Passkeys:
             )
         except (WebAuthnException, ValueError) as error:
             raise _refused(error) from None
-        passkey = Passkey(name, verified.credential_id, verified.credential_public_key, verified.sign_count)
+        passkey = Passkey(
+            name,
+            verified.credential_id,
+            verified.credential_public_key,
+            verified.sign_count,
+            sponsors=sponsors,
+        )
         record_id = _record_id(verified.credential_id)
         now_ms = self._clock.now_ms()
         record = self._records.new(member.organizer, record_id, passkey, now_ms, about=member.id)
         if not all(await self._records.add(record)):  # this credential is stored already
             raise Problem("passkey_refused")
 
-    async def authenticate(self, credential_json: str) -> Member:
-        """The member whose passkey a browser used. Raises `Problem` passkey_refused."""
+    async def authenticate(self, credential_json: str) -> tuple[Member, tuple[str, ...]]:
+        """Return the passkey's member and remaining sponsors. Raises `Problem` passkey_refused."""
         from webauthn import verify_authentication_response
         from webauthn.helpers.exceptions import WebAuthnException
 
@@ -195,7 +203,7 @@ class Passkeys:
         )
         if await self._records.change(record, updated) is None:  # used concurrently, or removed
             raise Problem("passkey_refused")
-        return member
+        return member, await self._sign_ins.owners_among(record.value.sponsors)
 
     async def rename(self, member: Member, passkey: str, name: str) -> None:
         record = await self._member_passkey(member, passkey)

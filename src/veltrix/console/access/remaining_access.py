@@ -2,40 +2,54 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Literal, NamedTuple
 
 from msgspec import UNSET, UnsetType
 
+from veltrix.console.access.identities import Identities, LinkedAccount
 from veltrix.console.access.member_operations import MemberOut, MemberPage
+from veltrix.console.access.passkeys import Passkey, Passkeys
 from veltrix.console.common.api import MemberApi
 from veltrix.door.access import DoorLinkList
 from veltrix.messaging.webhook_endpoints import EndpointPage
 from veltrix.organizers.api_keys import ApiKeyOut, ApiKeyPage
-from veltrix.ports.members import Role
+from veltrix.ports.members import Member, Role
+from veltrix.records.store import Record
 from veltrix.schemas.events import EventPage
 from veltrix.site.event.event_previews import PreviewOut
 
 
 class RemainingAccess(NamedTuple):
-    kind: Literal["key", "link", "preview", "webhook"] | Role
+    kind: Literal["key", "link", "preview", "webhook", "passkey", "identity"] | Role
     """A role stands for another member's account."""
     path: str
-    """The resource's path in the API."""
+    """The resource's path in the API. A credential has its kind and id instead."""
     label: str
     created_by: str | UnsetType
     event: str = ""
     key: ApiKeyOut | None = None
+    sponsors: Sequence[str] = ()
+    remove: Callable[[], Awaitable[None]] | None = None
+    """Removes a credential, which the API does not offer."""
 
     async def revoke(self, api: MemberApi) -> None:
-        if self.kind == "webhook":  # unlike a deletion, this can be undone
+        if self.remove:
+            await self.remove()
+        elif self.kind == "webhook":  # unlike a deletion, this can be undone
             await api.patch(self.path, {"enabled": False})
         else:
             await api.delete(self.path)
 
 
 async def remaining_access(
-    api: MemberApi, reviewer_id: str, member: MemberOut, role: str = "", events: Sequence[str] = ()
+    api: MemberApi,
+    reviewer_id: str,
+    member: MemberOut,
+    role: str,
+    events: Sequence[str],
+    credentials: list[RemainingAccess],
 ) -> list[RemainingAccess]:
     """Return what to review if the member gets this role and these events, or is removed (no role)."""
     roles = [*Role, ""]
@@ -59,14 +73,48 @@ async def remaining_access(
     # Only its creator has seen a key, but a manager can copy anybody's link and redirect anybody's webhook.
     has_managed = member.role in (Role.OWNER, Role.MANAGER)
     return [
-        access for access in found if access.created_by in creators or (has_managed and access.kind != "key")
-    ] + [_account(invitee) for invitee in invitees]
+        *(
+            access
+            for access in found
+            if creators & {access.created_by, *access.sponsors} or (has_managed and access.kind != "key")
+        ),
+        *(access for access in credentials if creators.intersection(access.sponsors)),
+        *map(_account, invitees),
+    ]
+
+
+async def credentials_of(
+    members: Sequence[Member], passkeys: Passkeys, identities: Identities
+) -> list[RemainingAccess]:
+    """Return the members' passkeys, and their accounts for single sign-on."""
+    found = []
+    for member in members:
+        found += [
+            _credential("passkey", passkey, partial(passkeys.remove, member, passkey.id))
+            for passkey in await passkeys.for_member(member)
+        ]
+        found += [
+            _credential("identity", account, partial(identities.unlink, member, account.id))
+            for account in await identities.for_member(member)
+        ]
+    return found
+
+
+def _credential(
+    kind: Literal["passkey", "identity"],
+    record: Record[Passkey] | Record[LinkedAccount],
+    remove: Callable[[], Awaitable[None]],
+) -> RemainingAccess:
+    value, member_id = record.value, record.document.about
+    return RemainingAccess(
+        kind, f"{kind}/{record.id}", value.name, member_id, sponsors=value.sponsors, remove=remove
+    )
 
 
 def _invitees(inviters: set[str | UnsetType], team: list[MemberOut]) -> list[MemberOut]:
     """Return the members whom the inviters invited, directly or through other members."""
     invitees = []
-    while invited := [member for member in team if member.created_by in inviters]:
+    while invited := [member for member in team if inviters & {member.created_by, *(member.sponsors or ())}]:
         invitees += invited
         inviters = {member.id for member in invited}
         team = [member for member in team if member.id not in inviters]
@@ -75,13 +123,18 @@ def _invitees(inviters: set[str | UnsetType], team: list[MemberOut]) -> list[Mem
 
 def _account(member: MemberOut) -> RemainingAccess:
     label = " · ".join(filter(None, (member.name, member.email)))
-    return RemainingAccess(member.role, f"/v1/members/{member.id}", label, member.created_by)
+    return RemainingAccess(
+        member.role, f"/v1/members/{member.id}", label, member.created_by, sponsors=member.sponsors or ()
+    )
 
 
 async def _keys(api: MemberApi) -> list[RemainingAccess]:
     keys = await api.read(ApiKeyPage, "/v1/keys")
     return [
-        RemainingAccess("key", f"/v1/keys/{key.id}", key.label, key.created_by, key=key) for key in keys.items
+        RemainingAccess(
+            "key", f"/v1/keys/{key.id}", key.label, key.created_by, key=key, sponsors=key.sponsors or ()
+        )
+        for key in keys.items
     ]
 
 

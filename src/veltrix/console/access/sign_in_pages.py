@@ -28,7 +28,7 @@ from veltrix.console.common.pages import (
     faults_of,
     open_page,
 )
-from veltrix.console.common.sessions import SESSION_COOKIE, Profile
+from veltrix.console.common.sessions import SESSION_COOKIE, Profile, sponsors_of
 from veltrix.domain import limits
 from veltrix.domain.organizer_names import ORGANIZER_PATTERN, RESERVED_ORGANIZERS
 from veltrix.messaging.mail_state import ANY_ORGANIZER
@@ -94,10 +94,10 @@ class SignInPages:
         """Sign in with a passkey."""
         fields = await self._read_form(request)
         try:
-            member = await self._passkeys.authenticate(fields.get("credential", ""))
+            member, sponsors = await self._passkeys.authenticate(fields.get("credential", ""))
         except Problem as problem:
             return await self._page(request, problem=problem)
-        return await self.console.begin_session(request, member)
+        return await self.console.begin_session(request, member, sponsors)
 
     @open_page("GET", "/sign-in/{token}", "signInLink", Audience.SIGN_IN_LINK)
     async def link_page(self, request: HttpRequest) -> HttpResponse:
@@ -126,7 +126,7 @@ class SignInPages:
             return await self.link_page(request)
         if not link.member:  # a setup link
             await self._save_organizer_name(member.organizer, fields.get("organizer", "").strip())
-        return await self.console.begin_session(request, member)
+        return await self.console.begin_session(request, member, sponsors_of(link))
 
     @console_form("/sign-out", "signOut", ANY_ROLE)
     async def sign_out(self, visitor: Visitor, _fields: Fields) -> HttpResponse:

@@ -14,18 +14,21 @@ from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
 
+from veltrix.console.access.identities import Identities
 from veltrix.console.access.member_operations import MemberOut, MemberPage, SignInLink
-from veltrix.console.access.remaining_access import RemainingAccess, remaining_access
+from veltrix.console.access.passkeys import Passkeys
+from veltrix.console.access.remaining_access import RemainingAccess, credentials_of, remaining_access
 from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import text_of
 from veltrix.console.common.member_events import menu_events, older_events_link
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.console.common.sessions import Profile
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.door.access import DoorLinkList
 from veltrix.events.visible_events import NO_SERIES
 from veltrix.organizers.api_keys import ApiKeyPage, NewApiKey
 from veltrix.ports.access import Scope
-from veltrix.ports.members import Role
+from veltrix.ports.members import Member, Role
 from veltrix.ports.notification.accounts import MailState
 from veltrix.schemas.events import EventOut
 from veltrix.series.schemas import SeriesPage
@@ -37,8 +40,10 @@ _EVENT_FIELD_PREFIX: Final = "event."
 
 
 class TeamPages:
-    def __init__(self, console: ConsolePages) -> None:
+    def __init__(self, console: ConsolePages, passkeys: Passkeys, identities: Identities) -> None:
         self.console = console
+        self._passkeys = passkeys
+        self._identities = identities
 
     @console_page("GET", "/team", "team", Scope.READ)
     async def team(self, visitor: Visitor) -> HttpResponse:
@@ -97,9 +102,15 @@ class TeamPages:
             if action == "link":
                 link = await visitor.api.call(SignInLink, "POST", f"{path}/links")
                 return visitor.page("sign_in_link.html", link=link, mailed=False)
-            remaining = await remaining_access(visitor.api, visitor.member.id, member, role, events)
-            if (action == "remove" or remaining) and not has_confirmed(fields):
-                return await _review_access(visitor, member, fields, remaining)
+            team = await self.console.sign_ins.members.members(visitor.member.organizer)
+            others = [other for other in team if other.id != member.id]
+            credentials = await credentials_of(others, self._passkeys, self._identities)
+            remaining = await remaining_access(
+                visitor.api, visitor.member.id, member, role, events, credentials
+            )
+            signed_out = [] if role == Role.OWNER else await self._sponsored_by(member, others)
+            if (action == "remove" or remaining or signed_out) and not has_confirmed(fields):
+                return await _review_access(visitor, member, fields, remaining, signed_out)
             if action == "remove":
                 await visitor.api.delete(path)
             else:
@@ -115,6 +126,15 @@ class TeamPages:
             if fields.get(access.path):
                 await access.revoke(visitor.api)
         return visitor.redirect("/console/team", "member_removed" if action else "saved")
+
+    async def _sponsored_by(self, owner: MemberOut, others: list[Member]) -> list[Profile]:
+        """Return the members who have a session that depends on this owner."""
+        sign_ins = self.console.sign_ins
+        return [
+            sign_ins.profile(other)
+            for other in others
+            if any(owner.id in session.sponsors for session in await sign_ins.sessions(other.id))
+        ]
 
     @console_page("GET", "/keys", "keys", Scope.ADMIN)
     async def keys(self, visitor: Visitor) -> HttpResponse:
@@ -148,7 +168,11 @@ class TeamPages:
 
 
 async def _review_access(
-    visitor: Visitor, member: MemberOut, fields: Fields, remaining: list[RemainingAccess]
+    visitor: Visitor,
+    member: MemberOut,
+    fields: Fields,
+    remaining: list[RemainingAccess],
+    signed_out: list[Profile],
 ) -> HttpResponse:
     """Ask to confirm a removal or demotion, and what to revoke with it."""
     return visitor.page(
@@ -156,6 +180,8 @@ async def _review_access(
         shown=member,
         is_removal=fields.get("action") == "remove",
         sent=fields,
+        signed_out=[profile.name or profile.email for profile in signed_out],
+        ends_own_session=member.id in visitor.visit.sponsors,
         remaining=[(access, await _find_event(visitor, access.event)) for access in remaining],
         creators=await _creator_texts(visitor),
     )

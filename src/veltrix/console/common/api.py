@@ -36,7 +36,7 @@ SCOPES_BY_ROLE: Final[Mapping[Role, frozenset[Scope]]] = {
 _Response = TypeVar("_Response")
 
 
-def key_of(member: Member) -> ApiKey:
+def key_of(member: Member, sponsors: tuple[str, ...] = ()) -> ApiKey:
     """Return an API key with the member's permissions. It is not stored, and has no secret."""
     scopes = SCOPES_BY_ROLE[member.role]
     events = frozenset(member.events)
@@ -48,6 +48,7 @@ def key_of(member: Member) -> ApiKey:
         created_ms=member.created_ms,
         label="console",
         events=events,
+        sponsors=sponsors,
     )
 
 
@@ -57,10 +58,12 @@ class MemberApi:
     In all methods, `key` is the Idempotency-Key, and `version` is the resource version expected by If-Match.
     """
 
-    def __init__(self, router: InProcessRouter, member: Member, request: HttpRequest) -> None:
+    def __init__(
+        self, router: InProcessRouter, member: Member, request: HttpRequest, sponsors: tuple[str, ...] = ()
+    ) -> None:
         self._router = router
         self._request = request
-        self._api_key = key_of(member)
+        self._api_key = key_of(member, sponsors)
 
     def may(self, scope: Scope) -> bool:
         """Whether the member has this scope."""

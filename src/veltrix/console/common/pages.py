@@ -82,7 +82,7 @@ class Visitor:
         self.request = request
         self.visit = visit  # the browser's session
         self.member = visit.member
-        self.api = MemberApi(router, visit.member, request)  # has the member's permissions
+        self.api = MemberApi(router, visit.member, request, visit.sponsors)  # has the member's permissions
         self.language = console.language(request)
         self.text = texts(self.language, "console")  # the translations
         self.fmt = Formatter(regional(self.language, request.branding.region), console.clock.now_ms())
@@ -389,10 +389,12 @@ class ConsolePages:
         """A static file. Its URL changes with its content."""
         return self._files.asset(request)
 
-    async def begin_session(self, request: HttpRequest, member: Member) -> HttpResponse:
+    async def begin_session(
+        self, request: HttpRequest, member: Member, sponsors: tuple[str, ...]
+    ) -> HttpResponse:
         """Sign a member in, and redirect to the page they requested or to the event list."""
         secret = await self.sign_ins.start_session(
-            member, request.headers.get(b"user-agent", b"").decode("latin-1")
+            member, request.headers.get(b"user-agent", b"").decode("latin-1"), sponsors
         )
         cookie = self.cookie(SESSION_COOKIE, secret, SESSION_LIFETIME_S)
         return_to = unquote(cookies_of(request).get(_RETURN_TO_COOKIE, ""))

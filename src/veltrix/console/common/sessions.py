@@ -5,8 +5,12 @@ link (`SignIn`) says whom the link signs in:
 
 - "<member id>": that member.
 - "mailbox <member id>": any member with the same e-mail address, since one person can be in several teams.
-- "<member id> by <owner id>": that member, as long as the link's creator remains an owner.
+- "<member id> by <owner id>": that member, as long as each sponsor after a " by " remains an owner.
 - "": nobody yet. The link creates the first owner of a new installation.
+
+An owner who makes a link for a colleague can also use it, and is therefore the link's *sponsor*. Sponsors
+pass from a link to its session, and on to the links, passkeys and keys that are made there. Links and
+sessions end when a sponsor is no longer an owner. Passkeys and keys are offered for review.
 """
 
 from __future__ import annotations
@@ -50,8 +54,8 @@ _USER_AGENT_MAX_CHARS: Final = 200
 _TOKEN: Final = re.compile(r"[A-Za-z0-9_-]{43}", re.ASCII)
 _MAILBOX_PREFIX: Final = "mailbox "
 """Prefix of `SignIn.member` for links that were sent by mail."""
-_CREATOR_SEPARATOR: Final = " by "
-"""Separates the member from the link's creator in `SignIn.member`."""
+_SPONSOR_SEPARATOR: Final = " by "
+"""Separates the member and the sponsors in `SignIn.member`."""
 
 
 class Notifications(msgspec.Struct, forbid_unknown_fields=True):
@@ -77,6 +81,7 @@ class Visit:
 
     member: Member
     token: str
+    sponsors: tuple[str, ...]
 
     @property
     def session(self) -> str:
@@ -184,26 +189,20 @@ class SignIns:
         """
         return await self.create_link(_MAILBOX_PREFIX + member.id)
 
-    async def create_delegated_link(self, creator: str, member: Member, token: str) -> None:
-        """Store a link that `creator` will pass on to `member`.
+    async def create_sponsored_link(self, member: Member, sponsors: Sequence[str], token: str = "") -> str:
+        """Create a link that works only while the sponsors are owners, and return its token."""
+        return await self.create_link(_SPONSOR_SEPARATOR.join((member.id, *sponsors)), token=token)
 
-        A link created by an owner expires when they lose that role, because they may have kept a copy.
-        """
-        await self.create_link(
-            member.id + (_CREATOR_SEPARATOR + creator if creator.startswith(MEMBER_PREFIX) else ""),
-            token=token,
-        )
+    async def owners_among(self, member_ids: Sequence[str]) -> tuple[str, ...]:
+        members = [await self.members.member(member_id) for member_id in member_ids]
+        return tuple(member.id for member in members if member and member.role is Role.OWNER)
 
     async def members_for_link(self, link: SignIn) -> list[Member]:
         """The members that a link may sign in: several if it was mailed to somebody in several teams."""
-        member_id, _, creator = link.member.removeprefix(_MAILBOX_PREFIX).partition(_CREATOR_SEPARATOR)
-        member = await self.members.member(member_id)
-        if member is None:
+        member_id = link.member.removeprefix(_MAILBOX_PREFIX).partition(_SPONSOR_SEPARATOR)[0]
+        member, sponsors = await self.members.member(member_id), sponsors_of(link)
+        if member is None or await self.owners_among(sponsors) != sponsors:
             return []
-        if creator:
-            owner = await self.members.member(creator)
-            if owner is None or owner.role is not Role.OWNER or owner.organizer != member.organizer:
-                return []
         return (
             await self.members_with_mailbox(self.profile(member).email)
             if link.member.startswith(_MAILBOX_PREFIX)
@@ -224,7 +223,7 @@ class SignIns:
         """Consume a link. Only one of several concurrent callers gets True."""
         return await self.members.use_sign_in(_hash(token))
 
-    async def start_session(self, member: Member, agent: str) -> str:
+    async def start_session(self, member: Member, agent: str, sponsors: Sequence[str] = ()) -> str:
         """Start a session and return its cookie secret. Expired and excess sessions are ended."""
         token = self._token()
         now_ms = self._clock.now_ms()
@@ -233,30 +232,35 @@ class SignIns:
         for number, session in enumerate(sessions, 1):
             if session.seen_ms + _SESSION_LIFETIME_MS <= now_ms or number >= limits.SESSIONS_PER_MEMBER_MAX:
                 await self.members.end_session(session.token)
+        others = tuple(sorted(set(sponsors) - {member.id}))
         await self.members.add_session(
-            Session(_hash(token), member.id, now_ms, now_ms, agent[:_USER_AGENT_MAX_CHARS])
+            Session(_hash(token), member.id, now_ms, now_ms, agent[:_USER_AGENT_MAX_CHARS], others)
         )
         return token
 
     async def authenticate(self, request: HttpRequest) -> Visit | None:
         """Return the request's member and session token, or None if nobody is signed in."""
         token = cookies_of(request).get(SESSION_COOKIE, "")
-        member = await self.session_member(_hash(token), used=True) if _TOKEN.fullmatch(token) else None
-        return None if member is None else Visit(member, token)
-
-    async def session_member(self, session: str, *, used: bool = False) -> Member | None:
-        """Return the member of the session with this token hash, or None if the session has ended.
-
-        If `used` is true, the session's lifetime is extended.
-        """
-        stored = await self.members.session(session)
-        now_ms = self._clock.now_ms()
-        if stored is None or stored.seen_ms + _SESSION_LIFETIME_MS <= now_ms:
+        session = await self.members.session(_hash(token)) if _TOKEN.fullmatch(token) else None
+        if session is None or (member := await self._member_of(session)) is None:
             return None
-        member = await self.members.member(stored.member)
-        if used and member is not None and stored.seen_ms + _LAST_SEEN_INTERVAL_MS <= now_ms:
-            await self.members.seen(session, now_ms)
+        now_ms = self._clock.now_ms()
+        if session.seen_ms + _LAST_SEEN_INTERVAL_MS <= now_ms:
+            await self.members.seen(session.token, now_ms)
+        return Visit(member, token, session.sponsors)
+
+    async def session_member(self, session: str) -> Member | None:
+        """Return the member of the session with this token hash, or None if the session has ended."""
+        stored = await self.members.session(session)
+        return None if stored is None else await self._member_of(stored)
+
+    async def _member_of(self, session: Session) -> Member | None:
+        member = await self.members.member(session.member) if await self._is_valid(session) else None
         return None if member is None else await self.with_occurrence_access(member)
+
+    async def _is_valid(self, session: Session) -> bool:
+        is_recent = session.seen_ms + _SESSION_LIFETIME_MS > self._clock.now_ms()
+        return is_recent and await self.owners_among(session.sponsors) == session.sponsors
 
     async def with_occurrence_access(self, member: Member) -> Member:
         """Return the member with the events of each permitted series added to `events`.
@@ -290,9 +294,7 @@ class SignIns:
 
     async def sessions(self, member: str) -> list[Session]:
         """A member's sessions that still work, the last used first."""
-        now_ms = self._clock.now_ms()
-        sessions = await self.members.sessions(member)
-        return [session for session in sessions if session.seen_ms + _SESSION_LIFETIME_MS > now_ms]
+        return [session for session in await self.members.sessions(member) if await self._is_valid(session)]
 
     async def end_other_sessions(self, visit: Visit, only: str = "") -> None:
         """End the member's other sessions, or only the one with this token (a hash)."""
@@ -302,6 +304,10 @@ class SignIns:
 
     def _token(self) -> str:
         return base64.urlsafe_b64encode(self._entropy.token(_TOKEN_BYTES)).decode().rstrip("=")
+
+
+def sponsors_of(link: SignIn) -> tuple[str, ...]:
+    return tuple(link.member.split(_SPONSOR_SEPARATOR)[1:])
 
 
 def _normalize_mailbox(email: str) -> str:

@@ -7,7 +7,7 @@ such as the meal. The API lists an order's tickets as `seats`.
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta
 from typing import Any, Final
 from zoneinfo import ZoneInfo
@@ -16,7 +16,9 @@ from markupsafe import Markup
 
 from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import Fields, Visitor
+from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import QuestionKind
+from veltrix.domain.orders.registration import Arrangement, Source
 from veltrix.encoding.encryption import Answer
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.number_parsing import parse_amount, parse_count
@@ -65,18 +67,43 @@ def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str)
     )
 
 
+def organizers_metadata(registration: RegistrationOut) -> dict[str, str]:
+    """Return the metadata that the organizer wrote.
+
+    A key from before 1.2.0 has no author. It counts only if the order was imported or paid elsewhere.
+    """
+    authors = registration.metadata_authors or {}
+    is_from_elsewhere = registration.source == Source.IMPORT or any(
+        ticket.arrangement is Arrangement.PAID_ELSEWHERE for ticket in registration.seats
+    )
+    return {
+        key: value
+        for key, value in (registration.metadata or {}).items()
+        if (authors[key] is Actor.ORGANIZER if key in authors else is_from_elsewhere)
+    }
+
+
+def _format_metadata(
+    visitor: Visitor, registration: RegistrationOut, without: Container[str]
+) -> Iterator[tuple[str, str]]:
+    """Yield each entry with its label, which names any author other than the organizer."""
+    words, trusted = visitor.text["columns"], organizers_metadata(registration)
+    for key, value in (registration.metadata or {}).items():
+        if key not in trusted:
+            has_author = key in (registration.metadata_authors or {})
+            yield words["from_buyer" if has_author else "from_unknown"].format(key=key), value
+        elif key not in without:
+            yield words["noted"].get(key, key), value
+
+
 def answers_of(
     visitor: Visitor, event: EventOut, order: RegistrationView | RegistrationOut, without: Container[str] = ()
 ) -> dict[int, QuestionAnswerPairs]:
     """Return an order's answers by ticket number.
 
-    Key 0 holds the order's own answers and its metadata, except the keys in `without`.
+    Key 0 holds the order's own answers and its metadata, except the organizer's keys in `without`.
     """
     consents = {consent.key: consent for consent in order.consents or ()}
-    labels = visitor.text["columns"]["noted"]  # the labels of well-known metadata keys
-    metadata = [
-        (labels.get(key, key), value) for key, value in (order.metadata or {}).items() if key not in without
-    ]
     registration = order.registration if isinstance(order, RegistrationView) else order
     file_url_prefix = f"/console/events/{event.id}/answer-files/{registration.id}?seat="
     answers = {
@@ -84,7 +111,7 @@ def answers_of(
             *_format_answers(
                 visitor, event, order.answers or {}, consents, position=0, file_url=file_url_prefix
             ),
-            *metadata,
+            *_format_metadata(visitor, registration, without),
         ]
     }
     for position, ticket in enumerate(registration.seats, 1):

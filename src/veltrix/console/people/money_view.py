@@ -17,7 +17,11 @@ from veltrix.console.common.disputes import describe_dispute
 from veltrix.console.common.failed_refunds import describe_refund_failure
 from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.pages import Visitor
-from veltrix.console.people.answers_view import amount_paid_elsewhere, unsent_refund_minor
+from veltrix.console.people.answers_view import (
+    amount_paid_elsewhere,
+    organizers_metadata,
+    unsent_refund_minor,
+)
 from veltrix.console.people.order import Action, Order, api_path
 from veltrix.console.people.payment_reversal import reversal_amounts
 from veltrix.domain.orders.registration import Arrangement
@@ -188,7 +192,7 @@ def _arranged_lines(visitor: Visitor, order: Order) -> Iterator[MoneyLine]:
     """Yield lines for tickets that were paid elsewhere or are complimentary."""
     arrangements = {ticket.arrangement for ticket in order.registration.seats}
     words = visitor.text["jobs"]["arrangements"]
-    imported_amount = (order.view.metadata or {}).get(AMOUNT_KEY, "")
+    imported_amount = organizers_metadata(order.view.registration).get(AMOUNT_KEY, "")
     if Arrangement.PAID_ELSEWHERE in arrangements or imported_amount:
         yield MoneyLine(words["paid_elsewhere"], amount_paid_elsewhere(visitor, order.event, imported_amount))
     if Arrangement.FREE in arrangements and not (order.payment and order.payment.total_minor):

@@ -98,6 +98,7 @@ def without_answers(person: Person, form: Form) -> Person:
         answers={key: answer for key, answer in person.answers.items() if key in consent_keys},
         seat_answers=ticket_consents if any(kept_answers) else [],
         metadata={},
+        metadata_authors={},
     )
 
 

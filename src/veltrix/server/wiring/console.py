@@ -136,7 +136,6 @@ _PAGES: Final = (
     UnaccountedPages,
     RestorePages,
     # the organization
-    TeamPages,
     AuditPages,
     BrandingPages,
     WebsitePages,
@@ -201,6 +200,7 @@ class Console:
                 mails,
                 base.creators,
             ),
+            TeamPages(console, passkeys, identities),
             OverviewPages(console, base.event_cache),
             PersonPages(console, base.ports.queries),
             AddPersonPages(console, base.ports.queries),

@@ -5,6 +5,7 @@ account before it can sign in. `sign_in` returns the test browser of a new team 
 form of the open page.
 """
 
+import re
 import ssl
 
 import httpx
@@ -194,3 +195,34 @@ async def test_signing_keys_are_reloaded_after_rotation():
             await ada.send({}, "/console/account/openid")
             await complete_provider_sign_in(ada)
             assert "The account is linked" in ada.page.text
+
+
+@pytest.mark.parametrize("at_sign_in", [True, False])
+async def test_an_account_that_was_linked_through_an_owners_link_is_reviewed_with_the_owner(at_sign_in):
+    async with (
+        running_identity_provider() as provider,
+        running_console(provider=openid_client(provider)) as (platform, sign_ins, sign_in),
+    ):
+        leaving = await sign_in()
+        (leaver,) = await sign_ins.members.members("acme")
+        staying, laptop = await sign_in(), Browser(platform.client())
+        (colleague,) = set(await sign_ins.members.members("acme")) - {leaver}
+        await leaving.open(f"/console/team/{colleague.id}")
+        await laptop.open(re.search(r"/console/sign-in/[\w-]{43}", await leaving.send({"action": "link"}))[0])
+        await laptop.send({"with": "openid"} if at_sign_in else {})
+        if not at_sign_in:
+            await laptop.open("/console/account")
+            await laptop.send({}, "/console/account/openid")
+        await complete_provider_sign_in(laptop)
+        await laptop.open("/console/sign-in/openid/begin")
+        await complete_provider_sign_in(laptop)
+        assert laptop.page.url.path == "/console"
+
+        await staying.open(path := f"/console/team/{leaver.id}")
+        staying.page = await staying.client.post(path, data=staying.hidden_fields() | {"action": "remove"})
+        await staying.send({re.search(r'name="(identity/[^"]+)"', staying.page.text)[1]: "1"})
+        await laptop.open("/console")
+        assert laptop.page.url.path == "/console/sign-in"
+        await laptop.open("/console/sign-in/openid/begin")
+        await complete_provider_sign_in(laptop)
+        assert "This account is not linked" in laptop.page.text

@@ -4,7 +4,8 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import running_console
+from tests.support.console.browsing import Browser, running_console
+from tests.support.console.passkeys import Authenticator
 from tests.support.platform import EVENT
 from veltrix.console.common.api import key_of
 from veltrix.ports.members import Role
@@ -19,7 +20,8 @@ def bearer(secret):
 def checkboxes(page):
     """Return whether each listed resource is preselected, by its path."""
     return {
-        match[1]: "checked" in match[0] for match in re.finditer(r'<input[^>]*name="(/v1/[^"]*)"[^>]*>', page)
+        match[1]: "checked" in match[0]
+        for match in re.finditer(r'<input[^>]*name="((?:/v1|passkey)/[^"]*)"[^>]*>', page)
     }
 
 
@@ -193,3 +195,106 @@ async def test_preview_link_is_offered_when_the_member_can_no_longer_see_the_dra
         assert "Preview link · " in owner.page.text
         await owner.send({preview: "1"})
         assert (await platform.client().get(url)).status_code == 404
+
+
+async def open_link(platform, text):
+    """Sign a new browser in with the link in this text."""
+    browser = Browser(platform.client())
+    await browser.open(re.search(r"/console/sign-in/[\w-]{43}", text)[0])
+    await browser.send({})
+    assert await is_signed_in(browser)
+    return browser
+
+
+async def borrow(platform, owner, member):
+    """Return a browser that has used a link which the owner made for the member."""
+    await owner.open(f"/console/team/{member.id}")
+    return await open_link(platform, await owner.send({"action": "link"}))
+
+
+async def is_signed_in(browser):
+    return (await browser.client.get("/console/account", follow_redirects=False)).status_code == 200
+
+
+async def two_owners(sign_ins, sign_in):
+    """Return the browser and the member of the owner who leaves, and then of the one who stays."""
+    leaving = await sign_in()
+    (leaver,) = await sign_ins.members.members("acme")
+    staying = await sign_in()
+    (colleague,) = set(await sign_ins.members.members("acme")) - {leaver}
+    return leaving, leaver, staying, colleague
+
+
+@pytest.mark.parametrize("way", ["removal", "demotion", "command line"])
+async def test_sessions_from_an_owners_links_end_with_the_owner_also_through_further_links(way):
+    async with running_console() as (platform, sign_ins, sign_in):
+        leaving, leaver, staying, colleague = await two_owners(sign_ins, sign_in)
+        laptop = await borrow(platform, leaving, colleague)
+        secret, _ = await create_key(laptop, "Laptop")
+        links = f"/v1/members/{colleague.id}/links"
+        borrowed = [
+            laptop,
+            await borrow(platform, laptop, colleague),
+            await open_link(platform, (await post(platform, secret, links))["url"]),
+        ]
+        unused = (await post(platform, secret, links))["url"]
+        phone = await borrow(platform, staying, colleague)
+        if way == "command line":
+            await sign_ins.members.remove(leaver.id)
+        else:
+            await ask(staying, leaver, {"action": "remove"} if way == "removal" else {"role": "manager"})
+            assert "signed out in browsers" in staying.page.text and "this browser" not in staying.page.text
+            await staying.send({})
+        assert len(await sign_ins.sessions(colleague.id)) == 2
+        assert [await is_signed_in(browser) for browser in borrowed] == [False] * 3
+        assert (await platform.client().get(unused)).status_code == 410
+        assert await is_signed_in(staying) and await is_signed_in(phone)
+        await open_link(platform, (await post(platform, secret, links))["url"])  # the key was kept
+
+
+async def test_the_review_lists_what_was_made_in_those_sessions():
+    async with running_console() as (platform, sign_ins, sign_in):
+        leaving, leaver, staying, colleague = await two_owners(sign_ins, sign_in)
+        laptop = await borrow(platform, leaving, colleague)
+        secret, key = await create_key(laptop, "Laptop")
+        second = (await post(platform, secret, "/v1/keys", {"scopes": ["read"]}))["key"]
+        spare = (await post(platform, secret, "/v1/members", {"name": "Spare", "role": "owner"}))["member"]
+        assert (second["created_by"], second["sponsors"]) == (colleague.id, [leaver.id])
+        _, own_key = await create_key(staying, "Website")
+        listed = await ask(staying, leaver, {"action": "remove"})
+        assert listed.keys() >= {key, f"/v1/keys/{second['id']}", f"/v1/members/{spare['id']}"}
+        assert own_key not in listed and not any(listed.values())
+
+
+@pytest.mark.parametrize("is_revoked", [True, False])
+async def test_a_passkey_from_such_a_session_works_again_unless_it_is_revoked(is_revoked):
+    async with running_console() as (platform, sign_ins, sign_in):
+        leaving, leaver, staying, colleague = await two_owners(sign_ins, sign_in)
+        laptop = await borrow(platform, leaving, colleague)
+        for browser, name in (staying, "Own phone"), (laptop, "Laptop"):
+            device = Authenticator(platform.service.foundation.settings.current.base_url)
+            await browser.open("/console/account")
+            fields = {"name": name, "credential": await device.create(browser)}
+            assert name in await browser.send(fields, "/console/account/passkey")
+
+        async def use_passkey():
+            await laptop.open("/console/sign-in")
+            await laptop.send({"credential": await device.get(laptop)}, "/console/sign-in/passkey")
+            return laptop.page.is_success and await is_signed_in(laptop)
+
+        assert await use_passkey()
+        (passkey,) = [name for name in await ask(staying, leaver, {"action": "remove"}) if "passkey" in name]
+        assert "Passkey · Laptop" in staying.page.text
+        await staying.send({passkey: "1"} if is_revoked else {})
+        assert not await is_signed_in(laptop)
+        assert await use_passkey() != is_revoked
+
+
+async def test_a_successor_is_warned_before_ending_their_own_session():
+    async with running_console() as (platform, sign_ins, sign_in):
+        leaving, leaver, _, colleague = await two_owners(sign_ins, sign_in)
+        successor = await borrow(platform, leaving, colleague)
+        await ask(successor, leaver, {"action": "remove"})
+        assert "this browser" in successor.page.text
+        await successor.send({})
+        assert successor.page.url.path == "/console/sign-in"

@@ -129,10 +129,10 @@ async def test_documents_keep_every_field(documents, fill):
     assert stored == replace(second, version=first.version + 1)
 
 
-async def test_api_keys_keep_every_field_but_the_events_of_members(access, fill):
+async def test_api_keys_keep_every_field_but_those_of_members(access, fill):
     key = fill(ApiKey)
     await access.adapter.add(key)
-    assert await (await restarted(access)).find(key.id) == replace(key, events=frozenset())
+    assert await (await restarted(access)).find(key.id) == replace(key, events=frozenset(), sponsors=())
 
 
 async def test_members_keep_every_field(members, fill):

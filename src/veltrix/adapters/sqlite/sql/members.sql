@@ -22,6 +22,7 @@ CREATE TABLE sessions (
     member TEXT NOT NULL,
     created_ms INTEGER NOT NULL,
     seen_ms INTEGER NOT NULL,
-    agent TEXT NOT NULL
+    agent TEXT NOT NULL,
+    sponsors TEXT NOT NULL DEFAULT ''
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX sessions_by_member ON sessions (member);

@@ -36,7 +36,8 @@ CREATE TABLE registration.sessions (
     member text COLLATE "C" NOT NULL,
     created_ms bigint NOT NULL,
     seen_ms bigint NOT NULL,
-    agent text NOT NULL
+    agent text NOT NULL,
+    sponsors text NOT NULL DEFAULT ''
 );
 CREATE INDEX sessions_by_member ON registration.sessions (member);
 
