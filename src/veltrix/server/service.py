@@ -8,7 +8,7 @@ outcome (decision), which the separate processing service produces.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, Final
 
@@ -21,6 +21,7 @@ from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.organizers.aliases import accept_aliases
 from veltrix.ports.errors import PortError
+from veltrix.ports.priority import background_context
 from veltrix.registrations.order_rows.text_writer import write_search_texts
 from veltrix.server.api_docs import ApiDocs
 from veltrix.server.api_rules import apply_api_rules
@@ -41,6 +42,8 @@ from veltrix.web.signatures import OperationBinder
 _log = get_logger("registration")
 
 _FINAL_RESPONSE_TIMEOUT_S: Final = 2.0
+_AWAITED_BY_BUYERS: Final = ("facts", "sweep", "heads", "due-times", "payments", "bookings", "cards")
+"""The tasks that have the same priority as requests."""
 
 
 class RegistrationService:
@@ -154,10 +157,14 @@ class RegistrationService:
             tasks["preloading"] = self._preloader.run()
         if features.tasks.notifier is not None:
             tasks["tasks"] = features.tasks.notifier.run()
-        self._tasks = [asyncio.create_task(run, name=f"registration/{name}") for name, run in tasks.items()]
-        for task in self._tasks:
-            task.add_done_callback(self._report_failure)
+        self._tasks = [self._start_task(name, run) for name, run in tasks.items()]
         base.state.started = True
+
+    def _start_task(self, name: str, run: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        context = None if name in _AWAITED_BY_BUYERS else background_context()
+        task = asyncio.create_task(run, name=f"registration/{name}", context=context)
+        task.add_done_callback(self._report_failure)
+        return task
 
     def _report_failure(self, task: asyncio.Task[None]) -> None:
         try:

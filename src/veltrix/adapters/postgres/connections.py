@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import asyncpg
 
 from veltrix.adapters.postgres.settings import PostgresSettings
+from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, Unavailable
 from veltrix.ports.tls_errors import ca_remedy
 
@@ -110,11 +111,18 @@ class Link:
     generation: int = 0
     server_warning: str = ""
     last_call_s: float = 0
+    since_discard: Stopwatch | None = None
     age: Stopwatch = field(default_factory=Stopwatch)
 
     def drop(self) -> None:
         """Close the socket at once, without asking the server to cancel what it is doing."""
         self.connection.terminate()
+
+    async def discard_plans(self) -> None:
+        """Have all queries planned again, unless that was done recently: planning adds to an overload."""
+        if self.since_discard is None or self.since_discard.seconds() >= limits.POSTGRES_PLANS_KEPT_S:
+            self.since_discard = Stopwatch()
+            await self.connection.execute("DISCARD PLANS")
 
     def on_server_message(self, _: object, message: Any) -> None:
         """Store a warning that the server sent."""

@@ -14,6 +14,7 @@ import random
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
+from math import ceil
 from typing import Any, Final, TypeVar
 
 from veltrix.adapters.postgres.connections import (
@@ -34,6 +35,7 @@ from veltrix.adapters.postgres.settings import APPLICATION_NAME_MAX_CHARS, Postg
 from veltrix.domain import limits
 from veltrix.ports.client_statistics import PoolFigures
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
+from veltrix.ports.priority import is_background
 
 T = TypeVar("T")
 Work = Callable[[Connection], Awaitable[T]]
@@ -61,6 +63,7 @@ class Postgres:
         self._meters = meters
         self._addresses = settings.addresses()
         self._slots = asyncio.Semaphore(settings.pool_max)
+        self._background_slots = asyncio.Semaphore(ceil(settings.pool_max * limits.POSTGRES_BACKGROUND_SHARE))
         self._idle: list[Link] = []
         self._links: list[Link] = []
         """All open connections of the pool. A `Link` wraps one connection."""
@@ -107,8 +110,12 @@ class Postgres:
 
     async def probe(self) -> None:
         """Like `check`, but without a query if another call has just succeeded."""
-        if self._since_answer is None or self._since_answer.seconds() > limits.POSTGRES_ANSWER_FRESH_S:
+        if not self._has_answered_within(limits.POSTGRES_ANSWER_FRESH_S):
             await self.check()
+
+    def _has_answered_within(self, seconds: float) -> bool:
+        """Return whether a call that began within this time has succeeded."""
+        return self._since_answer is not None and self._since_answer.seconds() < seconds
 
     async def read(self, work: Work[T]) -> T:
         """Run a call that only reads. It continues in the background if the caller is cancelled."""
@@ -155,7 +162,7 @@ class Postgres:
                     await link.connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
                     yield link
             except Exception as error:
-                raise self._handle_error(link, error, writing=False) from error
+                raise self._handle_error(link, error, 0, writing=False) from error
         except BaseException:
             link.drop()  # may interrupt a query, but it only reads
             raise
@@ -201,8 +208,9 @@ class Postgres:
         return future, self._spawn(self._run_into_future(future, work, writing=writing))
 
     async def _run_into_future(self, future: asyncio.Future[T], work: Work[T], *, writing: bool) -> None:
+        run = self._run_in_background if is_background.get() else self._run
         try:
-            result = await self._run(work, writing=writing)
+            result = await run(work, writing=writing)
         except Exception as error:
             if not future.done():
                 future.set_exception(error)
@@ -219,6 +227,13 @@ class Postgres:
         task.add_done_callback(self._tasks.discard)
         return task
 
+    async def _run_in_background(self, work: Work[T], *, writing: bool) -> T:
+        await self._take_slot(self._background_slots, "all connections for background work are in use")
+        try:
+            return await self._run(work, writing=writing)
+        finally:
+            self._background_slots.release()
+
     async def _run(self, work: Work[T], *, writing: bool) -> T:
         stopwatch = Stopwatch()
         try:
@@ -226,45 +241,44 @@ class Postgres:
         except Unavailable:
             self._meters.call_failed(unknown=False)
             raise
-        link.server_warning, waited_s = "", stopwatch.seconds()
+        link.server_warning, waited_s, call = "", stopwatch.seconds(), Stopwatch()
         timer = asyncio.get_running_loop().call_later(self.settings.answer_timeout_s, link.drop)
         try:
             if link.last_call_s >= SLOW_CALL_S:
-                await link.connection.execute("DISCARD PLANS")
+                await link.discard_plans()
             result = await work(link.connection)
         except Exception as error:
-            translated = self._handle_error(link, error, writing=writing)
+            translated = self._handle_error(link, error, call.seconds(), writing=writing)
             if isinstance(translated, Unavailable | OutcomeUnknown):
                 self._meters.call_failed(isinstance(translated, OutcomeUnknown))
             raise translated from error
         finally:
             timer.cancel()
-            link.last_call_s = stopwatch.seconds() - waited_s
+            link.last_call_s = call.seconds()
             self._release(link)
             self._meters.called(writing, waited_s, link.last_call_s)
         if writing and link.server_warning:
             self._meters.call_failed(unknown=True)
             raise OutcomeUnknown(f"committed only on the primary: {link.server_warning}")
-        self._since_answer = stopwatch
+        self._since_answer = call
         return result
 
-    def _handle_error(self, link: Link, error: Exception, *, writing: bool) -> Exception:
-        """Translate an error to a `PortError`, and invalidate the pool if the connection was lost."""
+    def _handle_error(self, link: Link, error: Exception, call_s: float, *, writing: bool) -> Exception:
+        """Translate an error to a `PortError`, and invalidate the pool if the connection was lost.
+
+        The pool stays valid if the server has answered a later call: it is then only slow.
+        """
         if is_connection_lost(error) or link.connection.is_closed():
             link.drop()
-            self._invalidate_pool(link)
+            if call_s < self.settings.statement_timeout_s or not self._has_answered_within(call_s):
+                self._invalidate_pool(link)
             if isinstance(error, AttributeError):  # asyncpg, if dropped between the round trips of one query
                 error = ConnectionAbortedError("the connection was closed during the query")
         return port_error(error, writing=writing) or error
 
     async def _acquire(self) -> Link:
         """Return an idle connection or a new one. Raises `Unavailable`."""
-        if self._slots.locked():
-            if self._consecutive_failures:  # the primary is missing, so a queue would only delay the error
-                raise Unavailable(self._last_search_error)
-            await self._wait_for_slot()
-        else:
-            await self._slots.acquire()  # usually free; a timeout here would cost more than all the rest
+        await self._take_slot(self._slots, f"all {self.settings.pool_max} connections are in use")
         try:
             if self._closed:
                 raise Unavailable("the store is closed")
@@ -281,15 +295,21 @@ class Postgres:
             self._discard(link)
         return None
 
-    async def _wait_for_slot(self) -> None:
-        self._waiting += 1
+    async def _take_slot(self, slots: asyncio.Semaphore, timeout_message: str) -> None:
+        if not slots.locked():
+            await slots.acquire()  # a timeout here would cost more than all the rest
+            return
+        if self._consecutive_failures:  # the primary is missing, so a queue would only delay the error
+            raise Unavailable(self._last_search_error)
+        is_pool_exhausted = slots is self._slots
+        self._waiting += is_pool_exhausted
         try:
             async with asyncio.timeout(self.settings.answer_timeout_s):
-                await self._slots.acquire()
+                await slots.acquire()
         except TimeoutError:
-            raise Unavailable(f"all {self.settings.pool_max} connections are in use") from None
+            raise Unavailable(timeout_message) from None
         finally:
-            self._waiting -= 1
+            self._waiting -= is_pool_exhausted
 
     def _release(self, link: Link) -> None:
         self._slots.release()
@@ -353,15 +373,17 @@ class Postgres:
     async def _connect_to_known_primary(self) -> Link | None:
         """Connect to the last known primary. Return None if there is none or it is no longer the primary."""
         primary = self._primary
-        if primary is None:
-            return None
-        try:
-            return await self._logins.take_primary(primary, self._watch.recency)
-        except Exception as error:
-            if isinstance(error, TimeoutError):
+        while primary is not None:
+            try:
+                return await self._logins.take_primary(primary, self._watch.recency)
+            except TimeoutError:
                 self._meters.connection_failed(timed_out=True)
-            elif port_error(error, writing=False) is None and not isinstance(error, NotPrimary):
-                raise
+                if self._primary == primary and self._has_answered_within(self.settings.connect_timeout_s):
+                    continue  # the server is only slow, and a search would add logins
+            except Exception as error:
+                if port_error(error, writing=False) is None and not isinstance(error, NotPrimary):
+                    raise
+            break
         if self._primary == primary:
             self._primary = None
         return None
