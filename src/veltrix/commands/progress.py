@@ -243,7 +243,6 @@ _log = get_logger("registration")
 
 _POLL_INTERVAL_S: Final = 1.0
 _IDLE_POLL_S: Final = 5.0
-_BACKOFF_MAX_S: Final = 5.0
 
 
 class OffsetPoller:
@@ -269,12 +268,11 @@ class OffsetPoller:
         self._seen_offsets = [-1] * len(progress)
 
     async def run(self) -> None:
-        """Poll until cancelled, with backoff while the ledger is unavailable."""
+        """Poll until cancelled. A backoff would keep requests waiting after an outage."""
         polled_s = self._clock.monotonic_s()
-        failure_log = _log.backoff("heads_not_read", 2 * _POLL_INTERVAL_S, _BACKOFF_MAX_S)
-        pause_s = _POLL_INTERVAL_S
+        failure_log = _log.backoff("heads_not_read", _POLL_INTERVAL_S, _POLL_INTERVAL_S)
         while True:
-            await asyncio.sleep(pause_s)
+            await asyncio.sleep(_POLL_INTERVAL_S)
             try:
                 if self._is_any_awaited() or self._clock.monotonic_s() - polled_s >= _IDLE_POLL_S:
                     polled_s = self._clock.monotonic_s()
@@ -282,9 +280,8 @@ class OffsetPoller:
                         if head.partition < len(self._progress):  # others were added since the start
                             self._on_head(head)
                 failure_log.record_success()
-                pause_s = _POLL_INTERVAL_S
             except PortError as error:
-                pause_s = failure_log.record_failure(error)
+                failure_log.record_failure(error)
 
     def _is_any_awaited(self) -> bool:
         """Whether a partition that somebody may be waiting for has not advanced since the last call."""

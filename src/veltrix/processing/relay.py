@@ -142,7 +142,7 @@ class Relay:
 
         Raises `Stuck` if nothing could be published for too long, because another process may be able to.
         """
-        failure_log = _log.backoff("relay_failed", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
+        failure_log = _log.backoff("relay_failed", limits.BACKOFF_MIN_S, limits.BACKOFF_OWNED_S)
         failing_since_s: float | None = None
         while True:
             try:

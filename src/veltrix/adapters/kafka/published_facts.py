@@ -15,7 +15,7 @@ from typing import Final
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from veltrix.adapters.kafka.errors import is_consumer_group_error
-from veltrix.adapters.kafka.settings import KafkaSettings, consumer_config
+from veltrix.adapters.kafka.settings import FOLLOW_LEADERS, KafkaSettings, consumer_config
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.encoding.wire import WireError, decode_fact
 from veltrix.ports.errors import Unavailable
@@ -33,6 +33,7 @@ class LastFactFinder:
 
     A process that takes over partitions asks for all of them at once, and again while brokers are slow.
     A separate client for each request, with its threads and connections, would overload a busy machine.
+    The client stays open, so that the next takeover need not wait for its logins.
     """
 
     def __init__(self, settings: KafkaSettings, admin: Admin) -> None:
@@ -40,36 +41,25 @@ class LastFactFinder:
         self._admin = admin
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="kafka-tail")
         self._client: Consumer | None = None
-        self._active_requests = 0
 
     async def last_seq(self, partition: int) -> int:
         """Return the greatest sequence number in a partition of the fact topic, or 0 if it has no facts."""
         lookback = _INITIAL_LOOKBACK
         loop = asyncio.get_running_loop()
-        self._active_requests += 1
-        try:
-            low, high = await self._admin.bounds(self._settings.facts, partition)
-            while high > low:
-                start = max(low, high - lookback)
-                seq = await loop.run_in_executor(self._thread, self._read_last_seq, partition, start, high)
-                if seq or start == low:
-                    return seq
-                lookback *= 16
-            return 0
-        finally:  # also after a cancellation, when the thread may never handle the request
-            self._active_requests -= 1
-            if not self._active_requests:
-                self._schedule_client_close()
+        low, high = await self._admin.bounds(self._settings.facts, partition)
+        while high > low:
+            start = max(low, high - lookback)
+            seq = await loop.run_in_executor(self._thread, self._read_last_seq, partition, start, high)
+            if seq or start == low:
+                return seq
+            lookback *= 16
+        return 0
 
     def close(self) -> None:
-        """Accept no more requests; safe to call twice."""
-        self._schedule_client_close()
-        self._thread.shutdown(wait=False)
-
-    def _schedule_client_close(self) -> None:
-        """Let the thread close the client after the requests that are already queued."""
+        """Close the client after the requests that are already queued; safe to call twice."""
         with suppress(RuntimeError):  # the executor is shut down
             self._thread.submit(self._close_client)
+        self._thread.shutdown(wait=False)
 
     def _read_last_seq(self, partition: int, start: int, end: int) -> int:
         if self._client is None:
@@ -100,6 +90,7 @@ async def published_facts(settings: KafkaSettings, partition: int, after_seq: in
 def _create_consumer(settings: KafkaSettings) -> Consumer:
     return Consumer(
         consumer_config(settings)
+        | FOLLOW_LEADERS
         | {
             "log_level": _LOG_LEVEL_CRITICAL,
             "enable.partition.eof": True,

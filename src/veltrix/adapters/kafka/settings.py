@@ -57,7 +57,11 @@ class KafkaSettings:
 
 
 _PROTOCOLS: Final = {"plaintext": "PLAINTEXT", "tls": "SSL", "sasl": "SASL_PLAINTEXT", "sasl+tls": "SASL_SSL"}
-_SOCKET_TIMEOUT_MS: Final = 3_000
+_SOCKET_TIMEOUT_MS: Final = 2_000
+"""A little longer than the brokers of a generated cluster take to miss one of them."""
+FOLLOW_LEADERS: Final = {"topic.metadata.refresh.interval.ms": 1_000, "metadata.max.age.ms": 90_000}
+"""For a client that is often idle. It would otherwise miss a silent broker only with its next request, and
+the timeouts of an order's command, reply and facts would add up."""
 _LINGER_MS: Final = 0.2
 """Just long enough that records produced together share a request, instead of each waking librdkafka.
 
@@ -104,6 +108,7 @@ def client_config(settings: KafkaSettings) -> Config:
 def durable_producer_config(settings: KafkaSettings) -> Config:
     """Configure a producer whose acknowledged messages are on every in-sync replica, once and in order."""
     return client_config(settings) | {
+        **FOLLOW_LEADERS,
         "acks": "all",
         "enable.idempotence": True,
         "message.timeout.ms": max(1, round(settings.delivery_timeout_s * 1000)),
@@ -117,6 +122,7 @@ def durable_producer_config(settings: KafkaSettings) -> Config:
 def best_effort_producer_config(settings: KafkaSettings) -> Config:
     """Configure a producer for which one replica is enough, and which drops delayed messages."""
     return client_config(settings) | {
+        **FOLLOW_LEADERS,
         "acks": 1,
         "message.timeout.ms": 2_000,
         "message.max.bytes": MESSAGE_MAX_BYTES,

@@ -6,6 +6,7 @@ import asyncio
 import threading
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -68,8 +69,9 @@ class _BlockingConsumer(_FakeConsumer):
         return super().poll(timeout)
 
 
-async def _wait_until_idle(tail: LastFactFinder) -> None:
-    await asyncio.wrap_future(tail._thread.submit(lambda: None))
+async def _close(tail: LastFactFinder) -> None:
+    tail.close()
+    await asyncio.to_thread(tail._thread.shutdown)
 
 
 async def _bounds(name: str, partition: int) -> tuple[int, int]:
@@ -92,10 +94,9 @@ async def test_concurrent_queries_use_one_client_at_a_time_and_close_it(
         assert {type(result) for result in results} == {Unavailable}
     else:
         assert results == [FACT.seq] * 36
-    await _wait_until_idle(tail)
-    assert (_FakeConsumer.peak_count, _FakeConsumer.open_count) == (1, 0)
     assert threading.active_count() <= threads + 1
-    tail.close()
+    await _close(tail)
+    assert (_FakeConsumer.peak_count, _FakeConsumer.open_count) == (1, 0)
 
 
 async def test_client_is_closed_when_queued_queries_are_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -109,27 +110,18 @@ async def test_client_is_closed_when_queued_queries_are_cancelled(monkeypatch: p
     await asyncio.gather(*others, return_exceptions=True)
     _BlockingConsumer.released.set()
     assert await first == FACT.seq
-    await _wait_until_idle(tail)
+    await _close(tail)
     assert (_BlockingConsumer.peak_count, _BlockingConsumer.open_count) == (1, 0)
-    tail.close()
 
 
-async def test_client_stays_open_for_a_query_that_awaits_its_offsets(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(published_facts, "Consumer", _FakeConsumer)
-    monkeypatch.setattr(_FakeConsumer, "open_count", 0)
-    answers = asyncio.Semaphore(1)
-
-    async def bounds_in_turn(name: str, partition: int) -> tuple[int, int]:
-        await answers.acquire()
-        return await _bounds(name, partition)
-
-    admin: Any = SimpleNamespace(bounds=bounds_in_turn)
+async def test_later_takeovers_use_the_same_client_until_it_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    create = Mock(side_effect=_FakeConsumer)
+    monkeypatch.setattr(published_facts, "Consumer", create)
+    admin: Any = SimpleNamespace(bounds=_bounds)
     tail = LastFactFinder(KafkaSettings(("127.0.0.1:1",)), admin)
-    first, second = (asyncio.create_task(tail.last_seq(partition)) for partition in range(2))
-    await first
-    await _wait_until_idle(tail)
-    assert _FakeConsumer.open_count == 1
-    answers.release()
-    await second
-    await _wait_until_idle(tail)
-    tail.close()
+    assert [await tail.last_seq(partition) for partition in range(3)] == [FACT.seq] * 3
+    assert create.call_count == 1
+    with patch.object(_FakeConsumer, "silent", new=True), pytest.raises(Unavailable):
+        await tail.last_seq(0)
+    assert (await tail.last_seq(0), create.call_count) == (FACT.seq, 2)
+    await _close(tail)
