@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+from collections import Counter
+from contextvars import ContextVar
 from functools import wraps
 
 from veltrix.adapters import memory
@@ -28,15 +30,45 @@ _STORES = (
 )
 
 
+_is_in_call = ContextVar("is_in_call", default=False)
+
+
+def _wrap_calls(monkeypatch, wrap) -> None:
+    for store in _STORES:
+        for name, method in inspect.getmembers(store, inspect.iscoroutinefunction):
+            if not name.startswith("_"):
+                monkeypatch.setattr(store, name, wrap(method))
+
+
+class CountingDatabase:
+    """Counts the calls of all stores by method, and lets each take `call_s`."""
+
+    def __init__(self, monkeypatch) -> None:
+        self.calls = Counter[str]()
+        self.call_s = 0.0
+        _wrap_calls(monkeypatch, self._counting)
+
+    def _counting(self, method):
+        @wraps(method)
+        async def call(*arguments, **options):
+            if not _is_in_call.get():  # a store may call its own methods
+                self.calls[method.__qualname__] += 1
+                await asyncio.sleep(self.call_s)
+            token = _is_in_call.set(True)
+            try:
+                return await method(*arguments, **options)
+            finally:
+                _is_in_call.reset(token)
+
+        return call
+
+
 class FailingDatabase:
     """A simulated database outage. Create it before the platform, and set `fault` to one of `FAULTS`."""
 
     def __init__(self, monkeypatch) -> None:
         self.fault = ""
-        for store in _STORES:
-            for name, method in inspect.getmembers(store, inspect.iscoroutinefunction):
-                if not name.startswith("_"):
-                    monkeypatch.setattr(store, name, self._failing(method))
+        _wrap_calls(monkeypatch, self._failing)
 
     def fail(self, fault: str, seconds: float) -> None:
         """Start an outage that ends by itself after `seconds`."""

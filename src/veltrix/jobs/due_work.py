@@ -23,6 +23,7 @@ from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 _T = TypeVar("_T")
+_Step = Callable[[Record[_T]], Awaitable[Record[_T] | None]]
 _DOUBLINGS_MAX: Final = 16
 INTERNAL: Final = "internal"
 """The problem code of an unexpected exception."""
@@ -160,7 +161,7 @@ class DueWork(Generic[_T]):
         self,
         kind: WorkKind,
         records: RecordStore[_T],
-        step: Callable[[Record[_T]], Awaitable[Record[_T] | None]],
+        step: _Step[_T],
         retries: Retries,
         *,
         concurrency: int = limits.WORK_AT_ONCE,
@@ -208,7 +209,7 @@ class DueWork(Generic[_T]):
             await asyncio.gather(*self._running.values(), return_exceptions=True)
             self._running.clear()
 
-    async def start_now(self, record: Record[_T]) -> bool:
+    async def start_now(self, record: Record[_T], step: _Step[_T] | None = None) -> bool:
         """Store a record's new value and its lease in one write, and start its step ahead of the queue.
 
         Returns False and writes nothing if the record has changed, or this process cannot take the step.
@@ -221,14 +222,19 @@ class DueWork(Generic[_T]):
             return False
         claim = asyncio.create_task(self.claim(record))
         self._urgent.add(_key(record))
-        self._start(record, claim)
+        self._running[_key(record)] = asyncio.create_task(self._work_now(record, claim, step or self._step))
         return await asyncio.shield(claim) is not None
 
-    async def join(self, record: Record[_T], timeout_s: float) -> bool:
-        """Wait for the step that this process is running on a record. False if there is none."""
-        if task := self._running.get(_key(record)):
-            await asyncio.wait([task], timeout=timeout_s)
-        return task is not None
+    async def _work_now(self, due: Record[_T], claim: Awaitable[Record[_T] | None], step: _Step[_T]) -> None:
+        """Like any request that finishes work, this leaves earlier failures for `Stalls` to remove."""
+        if record := await claim:
+            await self._try_step(record, due.document, step)
+        del self._running[_key(due)]
+        self._urgent.remove(_key(due))
+
+    def running_step(self, record: Record[_T]) -> asyncio.Future[None] | None:
+        """Return the step that this process is running on a record, if any."""
+        return self._running.get(_key(record))
 
     async def _start_due_steps(self) -> int:
         """Start steps for due records in the free slots.
@@ -248,9 +254,9 @@ class DueWork(Generic[_T]):
             await asyncio.sleep(limits.WORK_GATHER_S)
         return 0
 
-    def _start(self, record: Record[_T], claim: Awaitable[Record[_T] | None] | None = None) -> None:
+    def _start(self, record: Record[_T]) -> None:
         async def work() -> None:
-            await self._work_on(record, claim)
+            await self._work_on(record)
             self.wake()
 
         self._running[_key(record)] = asyncio.create_task(work())
@@ -295,22 +301,25 @@ class DueWork(Generic[_T]):
             return record
         return await self._records.change(record, record.value, due_ms=lease_end_ms(self._clock.now_ms()))
 
-    async def _work_on(self, due: Record[_T], claim: Awaitable[Record[_T] | None] | None = None) -> None:
-        """Lease a record and run its step. `claim` is a lease request that is already under way."""
-        record = await (claim or self.claim(due))
-        unclaimed = due.document
-        if record is None:
-            return
+    async def _work_on(self, due: Record[_T]) -> None:
+        record = await self.claim(due)
+        if record is not None and await self._try_step(record, due.document, self._step):
+            await self._retries.record_success(record.document)
+
+    async def _try_step(self, record: Record[_T], unclaimed: Document, step: _Step[_T]) -> bool:
+        """Run a leased record's step. If that fails, schedule a retry and return False."""
         try:
-            stored = await self._step(record)
+            stored = await step(record)
         except Exception as error:
             await self._retry(record, unclaimed, error)
-            return
-        due_in_ms = 0 if stored is None else stored.document.due_ms - self._clock.now_ms()
-        if 0 < due_in_ms <= limits.RETRY_MIN_S * 1000:
+            return False
+        due_ms, now_ms = 0 if stored is None else stored.document.due_ms, self._clock.now_ms()
+        if now_ms < due_ms <= now_ms + limits.RETRY_MIN_S * 1000:
             await self._retry(record, unclaimed, Problem("overloaded"))
-        else:
-            await self._retries.record_success(record.document)
+            return False
+        if 0 < due_ms <= now_ms:
+            self.wake()
+        return True
 
     async def _retry(self, record: Record[_T], unclaimed: Document, error: Exception) -> None:
         """Record a failure and schedule the retry. `unclaimed` is the document before it was leased."""

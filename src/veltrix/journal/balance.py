@@ -8,7 +8,7 @@ registrations. The stored field `seat` is a ticket number.
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import Counter, OrderedDict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
@@ -45,26 +45,27 @@ class BalanceCheck:
     def __init__(self, store: JournalStore, meters: Meters) -> None:
         self._store = store
         self._meters = meters
-        self._pending_checks = deque[_PendingCheck](maxlen=limits.JOURNAL_UNCHECKED_MAX)
+        self._pending_checks = OrderedDict[str, _PendingCheck]()
 
     def rows_stored(self, facts: Sequence[NumberedFact], rows: Sequence[JournalRow]) -> None:
-        """Queue a check for each registration that has new rows."""
+        """Queue a check for each registration that has new rows. The check covers its earlier rows too."""
         registrations = {numbered.seq: numbered.fact.registration for numbered in facts}
-        newest: dict[str, _PendingCheck] = {}
+        newest = self._pending_checks
         for row in rows:
             if (registration := registrations[row.seq]) is not None:
                 orders = newest[registration.id].orders if registration.id in newest else set()
                 newest[registration.id] = _PendingCheck(row, registration, orders | {row.row.order})
-        self._pending_checks.extend(newest.values())
+        while len(newest) > limits.JOURNAL_UNCHECKED_MAX:
+            newest.popitem(last=False)
 
     async def check_next(self) -> None:
         """Check a limited number of registrations. After a `PortError`, the next call continues."""
         for _ in range(min(len(self._pending_checks), limits.JOURNAL_CHECKS_AT_ONCE)):
-            pending = self._pending_checks.popleft()
+            registration_id, pending = self._pending_checks.popitem(last=False)
             try:
                 await self._check(pending)
             except PortError:
-                self._pending_checks.appendleft(pending)
+                self._pending_checks.setdefault(registration_id, pending).orders.update(pending.orders)
                 raise
 
     async def _check(self, pending: _PendingCheck) -> None:

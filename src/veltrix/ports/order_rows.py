@@ -163,6 +163,8 @@ class EventChanges:
     rows: list[OrderRow] = field(default_factory=list)
     erasure_seq: int | None = None
     """The last erasure among these changes."""
+    texts: Mapping[str, StoredText] = field(default_factory=dict)
+    """The search texts of some or all of `rows`, by registration."""
 
 
 class OrderRowWrites(Protocol):
@@ -192,7 +194,7 @@ class OrderRowWrites(Protocol):
 
 
 class SearchTexts(Protocol):
-    """The rows' search texts. A row has none when it is written or replaced."""
+    """The rows' search texts. A row may be written without one, and loses its text when it is replaced."""
 
     async def without_text(self, partition: int, limit: int) -> list[int]:
         """Return the `seq` of some rows that have no text."""

@@ -70,6 +70,8 @@ class _WriterState:
     def __init__(self) -> None:
         self.is_writer = True
         self.stored_seq: int | None = None
+        self.own_cursor: Cursor | None = None
+        """The cursor that this process has stored with its last page."""
         self.stalled_since_s: float | None = None
         self.behind_since_s: float | None = None
         """Since when the cursor has been behind the ledger's head, even if only by irrelevant facts."""
@@ -109,6 +111,7 @@ class FactReader(ABC, Generic[_Subject]):
         self._subject_of = subject_of
         self._delay_s = delay_s
         self._takeover_s = limits.READER_TAKEOVER_S
+        """How long `catch_up` leaves the facts to another process."""
         self._failure_log = failure_log
         self._buffers = [_FactBuffer() for _ in range(partitions)]
         self._buffered_facts_max = limits.READER_BUFFERED_FACTS_MAX // partitions
@@ -170,7 +173,9 @@ class FactReader(ABC, Generic[_Subject]):
             behind = [
                 partition
                 for partition in behind
-                if not await self._advance(partition, last_seqs[partition], yield_to_event_loop)
+                if not await self._advance(
+                    partition, last_seqs[partition], yield_to_event_loop, self._takeover_s
+                )
             ]
             if behind:
                 await asyncio.sleep(limits.READER_POLL_S)
@@ -244,7 +249,7 @@ class FactReader(ABC, Generic[_Subject]):
                 last_seq = (
                     max(buffer.last.seq, buffer.head_seq) if buffer.last else await self._last_seq(partition)
                 )
-                if not await self._advance(partition, last_seq, throttle):
+                if not await self._advance(partition, last_seq, throttle, limits.READER_TAKEOVER_S):
                     self._schedule(partition)
             except BaseException:
                 self._due_since_s[partition] = since_s
@@ -268,12 +273,12 @@ class FactReader(ABC, Generic[_Subject]):
         relevant_facts, last_fact = page
         return stored_seq == last_seq or (not relevant_facts and last_fact.seq >= last_seq)
 
-    async def _advance(self, partition: int, last_seq: int, throttle: Throttle) -> bool:
+    async def _advance(self, partition: int, last_seq: int, throttle: Throttle, takeover_s: float) -> bool:
         """Handle the facts up to `last_seq`. False if some are left to another process."""
         writer_state = self._writer_states[partition]
         while True:
             async with self._write_lock:
-                cursor = await self._verified_cursor(partition)
+                cursor = self._take_own_cursor(partition, last_seq) or await self._verified_cursor(partition)
                 writer_state.observe(cursor.seq)
                 self._buffers[partition].drop_until(cursor.seq)
                 # If only irrelevant facts remain, a lagging cursor is no reason to take over.
@@ -282,7 +287,7 @@ class FactReader(ABC, Generic[_Subject]):
                 ):
                     writer_state.stalled_since_s = None
                     return True
-                if not writer_state.may_write(self._clock.monotonic_s(), self._takeover_s):
+                if not writer_state.may_write(self._clock.monotonic_s(), takeover_s):
                     return False
                 stored_seq = await self._store_page(partition, cursor)
                 if stored_seq is None:
@@ -291,6 +296,12 @@ class FactReader(ABC, Generic[_Subject]):
             if stored_seq >= last_seq:
                 return True
             await throttle()
+
+    def _take_own_cursor(self, partition: int, last_seq: int) -> Cursor | None:
+        """Return the cursor of the last write, if another write follows, which fails if it has moved."""
+        state = self._writer_states[partition]
+        cursor, state.own_cursor = state.own_cursor, None
+        return cursor if cursor and cursor.seq < last_seq and partition in self._verified else None
 
     async def _verified_cursor(self, partition: int) -> Cursor:
         """Return the cursor, first resetting the partition if the ledger was restored from a backup."""
@@ -310,6 +321,7 @@ class FactReader(ABC, Generic[_Subject]):
         if not await self._store(cursor, facts, last):
             return None
         self._buffers[partition].drop_until(last.seq)
+        self._writer_states[partition].own_cursor = cursor_at(last)
         return last.seq
 
     async def _page_after(self, partition: int, seq: int) -> tuple[list[NumberedFact], NumberedFact]:

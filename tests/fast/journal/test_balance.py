@@ -71,12 +71,14 @@ class CheckedSale(Sale):
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 async def test_only_registrations_with_new_rows_are_read(rules):
-    """Five sales and one later payment cause six checks. The second run finds nothing new."""
+    """A later payment shares the pending check of its sale. The second run finds nothing new."""
     sale = CheckedSale(rules)
     first, *_ = [sale.sell() for _ in range(5)]
     await sale.journal.catch_up()
     sale.pay(first, 1_000)
-    assert (await sale.run_checks(), sale.store.reads) == ([6, 0], 6)
+    assert (await sale.run_checks(), sale.store.reads) == ([5, 0], 5)
+    assert (await sale.run_checks(), sale.store.reads) == ([5, 0], 5)
+    sale.pay(first, 500)
     assert (await sale.run_checks(), sale.store.reads) == ([6, 0], 6)
 
 

@@ -68,6 +68,24 @@ async def test_rows_are_written_although_nobody_reads_them():
         assert list(await platform.order_rows.select(event, Label.DUE, 0, 9)) == [bo["id"]]
 
 
+@pytest.mark.parametrize(("vault_s", "later_writes"), [(0, 0), (20, 1)])
+async def test_a_new_row_gets_its_text_in_the_same_write_unless_the_vault_is_slow(vault_s, later_writes):
+    async with running_platform() as platform:
+        event, *_ = await sale(platform)
+        await asyncio.sleep(10)
+        order, keys = await order_by_transfer(platform, event, "Cy"), platform.vault.keys
+
+        async def slow_keys(key_ids):
+            return await asyncio.sleep(vault_s, await keys(key_ids))
+
+        with patch.object(platform.vault, "keys", slow_keys), spy(platform.order_rows, "add_texts") as add:
+            await asyncio.sleep(2 * limits.ORDER_ROWS_DELAY_S)
+            assert order["id"] in await platform.order_rows.select(event, Label.DUE, 0, 9)
+            await asyncio.sleep(30)
+        assert (add.await_count, await platform.order_rows.without_text(0, 9)) == (later_writes, [])
+        assert await platform_row_differences(platform) == []
+
+
 async def test_summary_and_tasks_read_no_order_and_no_key():
     async with running_platform() as platform:
         event, *_ = await sale(platform)

@@ -17,6 +17,7 @@ from veltrix.ports.errors import OutcomeUnknown, Unavailable
 pytestmark = pytest.mark.extended
 
 GOAL_S = 3
+AFTER_RECOVERY_S = 2
 HAND_OVER_S = 1.4
 KAFKA_TIMEOUT_S = 10
 
@@ -81,7 +82,7 @@ OUTAGES = [database_refuses, database_hangs, log_refuses, log_hangs, provider_is
 )
 @pytest.mark.parametrize("outage", OUTAGES)
 @in_simulated_time
-async def test_every_waiting_buyer_continues_within_3_s_of_a_recovery(monkeypatch, outage, outage_s):
+async def test_every_waiting_buyer_continues_within_2_s_of_a_recovery(monkeypatch, outage, outage_s):
     database = FailingDatabase(monkeypatch)
     async with paying_crowd(seed=outage_s) as crowd:
         journeys = await crowd.buy_during(outage(crowd, database), outage_s)
@@ -89,7 +90,7 @@ async def test_every_waiting_buyer_continues_within_3_s_of_a_recovery(monkeypatc
     ends_s = [
         wait.end_s for journey in journeys for wait in journey if wait.start_s < recovered_s < wait.end_s
     ]
-    assert max(ends_s) - recovered_s <= GOAL_S
+    assert max(ends_s) - recovered_s <= AFTER_RECOVERY_S
     assert len(crowd.provider.pages) == len(journeys)
 
 

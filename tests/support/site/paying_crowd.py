@@ -36,7 +36,7 @@ _WARM_UP_S = 5
 _PROVIDER_RESPONSE_S = 0.3
 _ON_PROVIDER_PAGE_S = 2
 _ORDER_RETRY_S = 1.5
-_PAYMENT_CHECK_S = 2
+_PAYMENT_CHECK_S = 1.5
 _WEBHOOK_RETRY_S = 60
 
 
@@ -110,7 +110,7 @@ class PayingCrowd:
         while now_s() < end_s + 1:
             is_middle = start_s + _FULL_LOAD_S < now_s() < end_s - _FULL_LOAD_S
             if not is_middle or self._random.random() < _SHARE_IN_LONG_OUTAGE:
-                buyers.append(asyncio.create_task(self._buy(len(buyers))))
+                buyers.append(asyncio.create_task(self.buy(len(buyers))))
             await asyncio.sleep(self._random.expovariate(_BUYERS_PER_S))
         await strike
         journeys = await asyncio.wait_for(asyncio.gather(*buyers), 120)
@@ -123,7 +123,7 @@ class PayingCrowd:
             await asyncio.sleep(fault_s)
         self.recovered_s = now_s()
 
-    async def _buy(self, number) -> Journey:
+    async def buy(self, number) -> Journey:
         arrived_s = now_s()
         order_path = f"/r/{await self._order(number)}"
         checkout = await self._reach_provider(order_path)

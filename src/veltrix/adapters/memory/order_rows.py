@@ -60,6 +60,7 @@ class MemoryOrderRows:
                 rows[row.registration] = row
                 self._texts.pop(row.registration, None)
                 self._without_text[partition][row.registration] = row.seq
+            self._store_texts(partition, change.texts.values())
             if change.outdated:
                 self._outdated.append(change.event)
         return True
@@ -85,10 +86,13 @@ class MemoryOrderRows:
 
     async def add_texts(self, partition: int, cursor: Cursor, texts: Sequence[StoredText]) -> bool:
         if is_current := self._cursors.get(partition) == cursor:
-            for text in texts:
-                self._texts[text.public.registration] = text
-                self._without_text[partition].pop(text.public.registration, None)
+            self._store_texts(partition, texts)
         return is_current
+
+    def _store_texts(self, partition: int, texts: Collection[StoredText]) -> None:
+        for text in texts:
+            self._texts[text.public.registration] = text
+            self._without_text[partition].pop(text.public.registration, None)
 
     async def versions(self, events: Sequence[str]) -> dict[str, RowsVersion]:
         return {

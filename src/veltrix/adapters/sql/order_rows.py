@@ -34,7 +34,8 @@ UPDATE registration.order_rows SET labels = labels | 1 WHERE event = $1 AND (lab
 _DELETE_ROWS: Final = "DELETE FROM registration.order_rows WHERE registration IN {} RETURNING figures"
 _DELETE_MOVEMENTS: Final = "DELETE FROM registration.order_movements WHERE registration IN {}"
 _ADD_ROWS: Final = """
-INSERT INTO registration.order_rows (event, registration, seq, arrival, labels, person, figures) VALUES {}
+INSERT INTO registration.order_rows (event, registration, seq, arrival, labels, person, figures, search_text)
+VALUES {}
 """
 _ADD_MOVEMENTS: Final = """
 INSERT INTO registration.order_movements
@@ -222,8 +223,18 @@ async def _replace_rows(run: Run, change: EventChanges) -> None:
             difference.subtract(sum_figures(json.decode(figures) for (figures,) in replaced))
             for deletion in (_DELETE_MOVEMENTS, _DELETE_INVOICES):
                 await run(deletion.format(placeholders(len(ids))), *ids)
+    texts = {order: json.encode(text).decode() for order, text in change.texts.items()}
     rows = [
-        (event, row.registration, row.seq, row.arrival, int(row.labels), row.person, json.encode(row.figures))
+        (
+            event,
+            row.registration,
+            row.seq,
+            row.arrival,
+            int(row.labels),
+            row.person,
+            json.encode(row.figures),
+            texts.get(row.registration),
+        )
         for row in change.rows
     ]
     movements = [

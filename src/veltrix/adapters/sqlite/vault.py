@@ -38,7 +38,7 @@ KIND: Final = DatabaseKind(
 
 _MAX_KEY_NUMBER: Final = "SELECT max(number) FROM keys"
 _GET: Final = """
-SELECT id, key FROM keys WHERE number IN (SELECT value FROM json_each(?)) AND key IS NOT NULL
+SELECT keys.id, keys.key FROM json_each(?) CROSS JOIN keys ON number = value WHERE keys.key IS NOT NULL
 """
 _DESTROY: Final = f"""
 UPDATE keys SET cell = zeroblob({1 + KEY_BYTES}) WHERE number IN (SELECT value FROM json_each(?))

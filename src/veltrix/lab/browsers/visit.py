@@ -34,8 +34,8 @@ _FAST_POLL_S: Final = 3.0
 _SOLD_OUT: Final = frozenset({"full", "waitlist_full"})
 _OUTAGES: Final = (":unavailable", ":outcome_unknown")
 _STREAM_RETRY_S: Final = 1.5
-_PAYMENT_CHECKS_MAX: Final = 30
-_PAYMENT_CHECK_S: Final = 2.0
+_PAYMENT_CHECKS_MAX: Final = 40
+_PAYMENT_CHECK_S: Final = 1.5
 _TICKET_TYPE_FIELD: Final = re.compile(r"s\d+\.category")
 _SAMPLE_VALUE_BY_INPUT_TYPE: Final = {"number": "1", "date": "2000-01-01", "tel": "+44 20 7946 0000"}
 

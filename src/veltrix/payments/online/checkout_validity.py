@@ -12,7 +12,7 @@ from msgspec import UNSET
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.orders.registration import SEATED, Registration
+from veltrix.domain.orders.registration import SEATED, OpenedPayment, Registration
 from veltrix.domain.statement import statement_of
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.purchases import Purchases, open_checkout_of
@@ -39,12 +39,23 @@ class CheckoutValidity:
         account = await self._accounts.current_account(record.document.organizer)
         return account is not None and not account.test
 
-    async def is_payable(self, record: Record[PaymentRecord], registrations: Sequence[Registration]) -> bool:
-        """Whether the checkout may still be completed."""
+    async def is_payable(
+        self,
+        record: Record[PaymentRecord],
+        registrations: Sequence[Registration],
+        *,
+        is_just_opened: bool = False,
+    ) -> bool:
+        """Whether the checkout may still be completed.
+
+        If `OpenPayment` has just been accepted, the rules have checked the event and computed the amount.
+        """
         if await self.is_obsolete_test(record):
             return False
-        if not all([await self._is_payable_for(record, registration) for registration in registrations]):
-            return False
+        for registration in registrations:
+            checkout = self._current_checkout(record, registration)
+            if checkout is None or not (is_just_opened or await self._is_due(registration, checkout)):
+                return False
         # The checkout may also cover tickets that the buyer gave to others. These amounts must be unchanged.
         due_for_transferred_tickets = record.value.transferred
         return (
@@ -52,18 +63,23 @@ class CheckoutValidity:
             or due_for_transferred_tickets == await self._purchases.transferred_due(registrations[0])
         )
 
-    async def _is_payable_for(self, record: Record[PaymentRecord], registration: Registration) -> bool:
-        """Whether the checkout belongs to the current holder, matches the amount due and has not expired."""
+    def _current_checkout(
+        self, record: Record[PaymentRecord], registration: Registration
+    ) -> OpenedPayment | None:
+        """Return the payment's checkout, if that belongs to the current holder and has not expired."""
         if not record.value.belongs_to_current_holder(registration):
-            return False
+            return None
         checkout, hold_deadline_ms = open_checkout_of(registration), registration.hold_deadline_ms
         if checkout is None or checkout.id != record.id or registration.status not in SEATED:
-            return False
+            return None
         # `closing_until_ms` is set once the reservation has expired and only awaits the provider's result.
         if checkout.closing_until_ms is not UNSET or (
             hold_deadline_ms is not None and hold_deadline_ms <= self._clock.now_ms()
         ):
-            return False
+            return None
+        return checkout
+
+    async def _is_due(self, registration: Registration, checkout: OpenedPayment) -> bool:
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is EventStatus.CANCELLED:
             return False

@@ -10,16 +10,22 @@ in one registration, whose amounts are in `share.line`.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from copy import deepcopy
 from dataclasses import dataclass
 
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.orders.registration import RegistrationStatus
+from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicRefund
+from veltrix.encoding.public_facts import public_registration
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord
 from veltrix.payments.online.refunds_legacy import LegacyFailures, is_failure_recorded, still_owed_minor
 from veltrix.payments.online.shares import PaymentShare, PaymentShareLookup
 from veltrix.payments.online.unresolved_refunds import UnresolvedRefundIndex
 from veltrix.ports.payment_provider import RefundState
+from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.records.store import Record
+from veltrix.web.links import Links
 
 
 @dataclass(slots=True)
@@ -112,3 +118,20 @@ def _distribute_owed(owed_minor: int, failures: list[FailedRefund]) -> None:
         owed_minor, enumerate(failure.refund.amount_minor for failure in failures)
     ):
         failures[index].owed_minor = part_minor
+
+
+async def announce_failures(
+    webhooks: RecordWebhooks, links: Links, record: Record[PaymentRecord], shares: Mapping[str, PaymentShare]
+) -> PaymentRecord:
+    """Queue the webhooks of failed refunds that no fact reports, and return the payment to store."""
+    payment = deepcopy(record.value)
+    for refund in payment.refunds:
+        if refund.is_unannounced and (share := shares.get(refund.registration)):
+            registration = public_registration(share.registration, links.base_url)
+            data = ChangeData(record.document.organizer, share.event.id, registration)
+            data.refund = PublicRefund(
+                refund.id, refund.amount_minor, payment.currency, MoneySource.PROVIDER.value, [record.id]
+            )
+            await webhooks.queue(ChangeKind.REFUND_FAILED, refund.id, "", data)
+            refund.is_unannounced = False
+    return payment

@@ -9,6 +9,7 @@ derived from the payment's id.
 
 Only the holder of the record's lease opens the checkout. The request that begins a payment holds the first
 lease, and hands the payment to the workers if the provider is busy. Other requests await the owner's result.
+A request that starts a step passes on what it has read (`StepInputs`).
 """
 
 from __future__ import annotations
@@ -24,19 +25,14 @@ from msgspec.structs import replace
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
-from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import OpenPayment
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.orders.registration import (
-    Registration,
-)
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.test_mode import accepts_test_money
-from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicRefund
-from veltrix.encoding.public_facts import public_registration
 from veltrix.jobs.due_work import DueWork, Retries, is_due_or_leased, lease_end_ms, was_claimed_within
 from veltrix.jobs.stalls import WorkKind
 from veltrix.observability.logging import get_logger
@@ -44,43 +40,29 @@ from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.books.disputes import Disputes
 from veltrix.payments.online.books.reversals import reverse_test_payment
 from veltrix.payments.online.books.statements import ProviderStatements
+from veltrix.payments.online.checkout_requests import checkout_request, contact_email
 from veltrix.payments.online.checkout_validity import CheckoutValidity
-from veltrix.payments.online.failed_refunds import FailedRefunds
+from veltrix.payments.online.failed_refunds import FailedRefunds, announce_failures
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.poll_schedule import next_poll_ms
 from veltrix.payments.online.problems import PaymentProblemIndex
-from veltrix.payments.online.purchases import (
-    Purchases,
-    RecordedPaymentResult,
-    open_checkout_of,
-)
-from veltrix.payments.online.records import (
-    PaymentRecord,
-    RefundReason,
-    Stage,
-    payment_id,
-)
+from veltrix.payments.online.purchases import Purchases, RecordedPaymentResult, open_checkout_of
+from veltrix.payments.online.records import PaymentRecord, RefundReason, Stage, payment_id
 from veltrix.payments.online.refund_takeover import RefundTakeover
 from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.payments.online.refunds_legacy import too_late_minor
 from veltrix.payments.online.requested_polls import RequestedPolls
 from veltrix.payments.online.shares import PaymentShare, payment_share_of
+from veltrix.payments.online.step_inputs import NO_INPUTS, StepInputs, read_inputs
 from veltrix.payments.online.test_mode_cleanup import TestModeCleanup
 from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.payments.online.throttle import Endpoint, ProviderThrottle
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
-from veltrix.ports.payment_provider import (
-    CheckoutRequest,
-    ProviderPayment,
-    ProviderPaymentState,
-    RateLimit,
-    TooManyRequests,
-)
+from veltrix.ports.payment_provider import ProviderPayment, ProviderPaymentState, RateLimit, TooManyRequests
 from veltrix.ports.registration import Ports
 from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.records.store import Record, RecordStore
-from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 
@@ -98,7 +80,7 @@ _OPEN_COMMAND_TIMEOUT_MS: Final = 60_000
 """How long a new payment waits for its `OpenPayment` command to be accepted, before it is discarded."""
 
 Submit = Callable[[OpenPayment], Awaitable[object]]
-"""Sends the command that begins a payment. Raises `Problem` if it is refused."""
+"""Sends the command that begins a payment, and may return its outcome. Raises `Problem` if it is refused."""
 
 
 class OnlinePayments:
@@ -154,9 +136,7 @@ class OnlinePayments:
             concurrency=round(buyers_per_s * limits.PROVIDER_STEP_S),
             failure_kind_of=_work_kind,
         )
-        self._requested_polls = RequestedPolls(
-            ports.clock, self.work, self._throttle, self.advance, self._latest
-        )
+        self.requested_polls = RequestedPolls(clock, self.work, self._throttle, self.advance, self._latest)
 
     async def begin(
         self,
@@ -185,8 +165,8 @@ class OnlinePayments:
                 return existing
             unpaid = await find_unpaid(await self._ports.queries.registration(requested.id) or requested)
         registration = unpaid[0]
-        account = await self.accounts.current_account(organizer)
-        if account is None:
+        inputs = await read_inputs(self.accounts, self._ports.vault, organizer, registration)
+        if (account := inputs.account) is None:
             raise Problem("no_payment_account")
         closes_ms = self._ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
         payment = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
@@ -208,9 +188,11 @@ class OnlinePayments:
         record = self.records.new(
             organizer, record_id, payment, now_ms, event=registration.event, due_ms=lease_end_ms(now_ms)
         )
-        return await self._start(record, submit)
+        return await self._start(record, submit, inputs)
 
-    async def _start(self, record: Record[PaymentRecord], submit: Submit) -> Record[PaymentRecord]:
+    async def _start(
+        self, record: Record[PaymentRecord], submit: Submit, inputs: StepInputs
+    ) -> Record[PaymentRecord]:
         """Store a new payment under this request's lease, hold its registration, and open the checkout."""
         needs_command = not record.value.dates  # otherwise `_open` submits a command for each occurrence
         (is_owner,) = await self.records.add(record)
@@ -218,14 +200,14 @@ class OnlinePayments:
             record = await self._latest(record)
             if claimed := await self._claim_for_payer(record):
                 record, is_owner = claimed, True
+        command = OpenPayment(record.value.registration, record.id, record.value.in_test_mode)
         try:
-            if needs_command:
-                await submit(OpenPayment(record.value.registration, record.id, record.value.in_test_mode))
+            inputs = inputs.after_opening(record.value, await submit(command) if needs_command else None)
         except Problem:  # unless a retry succeeds, `_open` deletes the record
             if is_owner:
                 await self._retry_later(record)
             raise
-        return await (self._open_or_queue(record) if is_owner else self._expedite(record))
+        return await (self._open_or_queue(record, inputs) if is_owner else self._expedite(record))
 
     async def set_return_url(self, record: Record[PaymentRecord], url: str) -> Record[PaymentRecord]:
         """Set the URL to which the payer is redirected after returning from the provider."""
@@ -244,7 +226,7 @@ class OnlinePayments:
         self._throttle(record.document.organizer).dequeue(record.id)
         if await self.is_outdated(record):
             return await self.advance(record)
-        return await self._requested_polls.poll(record)
+        return await self.requested_polls.poll(record)
 
     async def _await_checkout(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Wait for the owner of a payment to open the checkout, or open it if there is no owner.
@@ -252,10 +234,10 @@ class OnlinePayments:
         A waiting payer thus ends the backoff after an outage. A busy provider's queue is not bypassed.
         """
         for _ in range(round(limits.PAYER_TAKES_OVER_S / limits.PAYER_POLL_S) + 1):
-            if record.value.stage is not Stage.WAITING or self._is_provider_busy(record):
+            if record.value.stage is not Stage.WAITING or self.is_provider_busy(record):
                 break
             if claimed := await self._claim_for_payer(record):
-                return await self._open_or_queue(claimed)
+                return await self._open_or_queue(claimed, NO_INPUTS)
             await asyncio.sleep(limits.PAYER_POLL_S)
             record = await self._latest(record)
         return record
@@ -265,21 +247,29 @@ class OnlinePayments:
         has_owner = was_claimed_within(record, limits.PAYER_TAKES_OVER_S, self._ports.clock.now_ms())
         return None if has_owner or record.value.stage is not Stage.WAITING else await self.work.claim(record)
 
-    async def _open_or_queue(self, leased: Record[PaymentRecord]) -> Record[PaymentRecord]:
+    async def _open_or_queue(
+        self, leased: Record[PaymentRecord], inputs: StepInputs
+    ) -> Record[PaymentRecord]:
         throttle = self._throttle(leased.document.organizer)
-        if self._is_provider_busy(leased):
+        if self.is_provider_busy(leased):
             throttle.enqueue(leased.id)
             return await self._store(leased, leased.value, leased.document.created_ms + _RETRY_DELAY_MS)
         with throttle.direct_checkout():
-            return await self.advance(leased)
+            return await self.advance(leased, inputs)
 
-    def _is_provider_busy(self, record: Record[PaymentRecord]) -> bool:
+    def is_provider_busy(self, record: Record[PaymentRecord]) -> bool:
         throttle = self._throttle(record.document.organizer)
         return throttle.is_crowded or throttle.wait_s > _MAX_WAIT_S
 
-    async def check_on_return(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Poll for a returning payer. A rate-limited first poll jumps the queue: no webhook may come."""
-        record, now_ms = await self._requested_polls.poll(record), self._ports.clock.now_ms()
+    async def check_on_return(self, record: Record[PaymentRecord]) -> Record[PaymentRecord] | None:
+        """Poll for a returning payer. A rate-limited first poll jumps the queue: no webhook may come.
+
+        Returns None if the order has the money, and a worker is about to store the payment.
+        """
+        polled = await self.requested_polls.poll_until_credited(record)
+        if polled is None:
+            return None
+        record, now_ms = polled, self._ports.clock.now_ms()
         is_due = is_due_or_leased(record, now_ms)
         if record.value.stage is Stage.OPEN and not record.value.looked_ms and not is_due:
             record = await self._store(record, record.value, await self._front_of_queue_ms(now_ms) or now_ms)
@@ -319,10 +309,12 @@ class OnlinePayments:
             return 0.0
         return self._throttle(record.document.organizer).enqueue(record.id)
 
-    async def advance(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+    async def advance(
+        self, record: Record[PaymentRecord], inputs: StepInputs = NO_INPUTS
+    ) -> Record[PaymentRecord]:
         """Run the payment's next step, and return the updated record. `run` retries after an outage."""
         try:
-            return await self._step(record)
+            return await self._step(record, inputs)
         except OutcomeUnknown as error:
             _log.warning("payment_outcome_unknown", payment=record.id, error=str(error))
             return await self._latest(record)
@@ -334,25 +326,21 @@ class OnlinePayments:
         retry_ms = self._ports.clock.now_ms() + limits.PROVIDER_RETRY_S * 1000
         return await self._store(record, record.value, retry_ms)
 
-    async def _step(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+    async def _step(
+        self, record: Record[PaymentRecord], inputs: StepInputs = NO_INPUTS
+    ) -> Record[PaymentRecord]:
         organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
-        account = await self.accounts.current_account(organizer)
-        registrations = await self.purchases.load_registrations(record.value)
+        inputs = inputs if self._has_new_lease(record) else NO_INPUTS
+        account = inputs.account or await self.accounts.current_account(organizer)
         if record.value.in_test_mode and (account is None or account.provider != TEST_MODE_PROVIDER):
             return await self.test_cleanup.delete(record)
-        if account is None or not registrations:
+        if account is None:
             return await self._store(record, record.value, now_ms + limits.DAY_MS)
         live_rate = None if account.test else self._rates.get(account.provider)
         self._throttle(organizer).limit = live_rate or RateLimit()
         account = account.resolve(record.value.account_id)
         try:
-            if record.value.stage is Stage.WAITING:
-                return await self._open(record, registrations, account)
-            if record.value.stage is Stage.OPEN:
-                return await self._poll_open(record, registrations, account)
-            if record.value.stage is Stage.PAID:
-                return await self._process_paid(record, registrations, account)
-            return await self._store(record, record.value, due_ms=0)
+            return await self._run_stage(record, account, inputs)
         except OutcomeUnknown:
             payment = deepcopy(record.value)
             payment.attempt += 1  # the request may have reached the provider
@@ -371,6 +359,34 @@ class OnlinePayments:
             _log.warning("payment_not_read", payment=record.id, error=str(error))
             return await self._store(record, record.value, now_ms + limits.DAY_MS)
 
+    async def _run_stage(
+        self, record: Record[PaymentRecord], account: StoredProviderAccount, inputs: StepInputs
+    ) -> Record[PaymentRecord]:
+        payment, status = record.value, None
+        if payment.has_unread_webhook:  # it is usually paid, and then only the order's later state matters
+            if (latest := await self._await_turn(record, Endpoint.STATUS)).value.stage is not Stage.OPEN:
+                return latest
+            provider = self.accounts.providers[payment.provider]
+            status = await provider.look(account.credentials, payment.provider_id)
+        registrations = [inputs.opened] if inputs.opened else await self.purchases.load_registrations(payment)
+        if not registrations:
+            return await self._store(record, payment, self._ports.clock.now_ms() + limits.DAY_MS)
+        if payment.stage is Stage.WAITING:
+            return await self._open(record, registrations, account, inputs)
+        if payment.stage is Stage.OPEN:
+            return await self._poll_open(record, registrations, account, status)
+        if payment.stage is Stage.PAID:
+            return await self._process_paid(record, registrations, account)
+        return await self._store(record, payment, due_ms=0)
+
+    async def _await_turn(self, record: Record[PaymentRecord], endpoint: Endpoint) -> Record[PaymentRecord]:
+        """Wait until the provider takes another request, and return the payment as it is then."""
+        await self._throttle(record.document.organizer).acquire(endpoint)
+        return record if self._has_new_lease(record) else await self._latest(record)
+
+    def _has_new_lease(self, record: Record[PaymentRecord]) -> bool:
+        return was_claimed_within(record, limits.PAYMENT_INPUTS_FRESH_S, self._ports.clock.now_ms())
+
     async def _process_paid(
         self, record: Record[PaymentRecord], registrations: list[Registration], account: StoredProviderAccount
     ) -> Record[PaymentRecord]:
@@ -384,7 +400,8 @@ class OnlinePayments:
             return await self._store(record, replace(record.value, needs_reversal=False), now_ms)
         if (payment := await self._disputes.process(record, shares)) != record.value:
             return await self._store(record, payment, now_ms)
-        record = await self._announce_failures(record, shares)
+        if (payment := await announce_failures(self._webhooks, self._links, record, shares)) != record.value:
+            record = await self._store(record, payment, record.document.due_ms)
         record, is_complete = await self.refunds.advance(record, shares, account)
         record = await self.problems.update(record)
         return await self.refunds.schedule_poll(record) if is_complete else record
@@ -440,7 +457,7 @@ class OnlinePayments:
             await self.records.change(record, record.value, due_ms=now_ms)
             self.work.wake()
 
-    async def note_webhook(self, organizer: str, payment: str) -> None:
+    async def note_webhook(self, organizer: str, payment: str, inputs: StepInputs = NO_INPUTS) -> None:
         """Have a payment polled, because its provider has reported a change."""
         now_ms = self._ports.clock.now_ms()
         while (record := await self.records.get(organizer, payment)) is not None:
@@ -449,7 +466,7 @@ class OnlinePayments:
             record.value.looked_ms, record.value.had_webhook = 0, True
             if not is_urgent:
                 due_ms = self._due_after_webhook(record, now_ms)
-            elif await self.work.start_now(record):
+            elif await self.work.start_now(record, partial(self._step, inputs=inputs)):
                 return
             else:
                 due_ms = await self._front_of_queue_ms(now_ms) or now_ms
@@ -514,6 +531,7 @@ class OnlinePayments:
         record: Record[PaymentRecord],
         registrations: Sequence[Registration],
         account: StoredProviderAccount,
+        inputs: StepInputs,
     ) -> Record[PaymentRecord]:
         """Open the checkout at the provider, once the registrations are held for this payment."""
         if record.value.problem:  # the provider refused to open it, and closing it timed out
@@ -526,9 +544,9 @@ class OnlinePayments:
             if record.value.stage is Stage.CLOSED:  # the next attempt may reuse the id
                 await self.records.remove(record.document.organizer, record.id)
             return record
-        if not await self._validity.is_payable(record, held):  # the order changed while it was queued
-            return await self._close(record)
-        payment = deepcopy(record.value)
+        if not await self._validity.is_payable(record, held, is_just_opened=inputs.opened is not None):
+            return await self._close(record)  # the order changed while it was queued
+        payment = replace(record.value)
         if payment.closes_ms < now_ms + _MIN_CHECKOUT_LIFETIME_MS:  # the provider rejects so short a deadline
             payment.closes_ms = now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000
             payment.attempt += 1
@@ -541,11 +559,11 @@ class OnlinePayments:
         payment.amount_minor = sum(amounts.values()) + sum(payment.transferred.values())
         payment.currency = held[0].currency
         payment.dates = amounts if payment.dates else {}
-        request = await self._build_checkout_request(record, payment, held[0])
-        throttle = self._throttle(record.document.organizer)
-        await throttle.acquire(Endpoint.CHECKOUT)
-        throttle.dequeue(record.id)
-        latest = await self._latest(record)
+        event = (await self._event_cache.find(record.document.event)).event
+        email = inputs.email or await contact_email(self._ports.vault, held[0])
+        request = checkout_request(self._links, record.id, payment, event, held[0], email)
+        latest = await self._await_turn(record, Endpoint.CHECKOUT)
+        self._throttle(record.document.organizer).dequeue(record.id)
         if latest.value.stage is not Stage.WAITING or latest.document.due_ms > record.document.due_ms:
             return latest  # another owner has claimed the payment
         try:
@@ -561,51 +579,29 @@ class OnlinePayments:
             return await self._store(stored, payment, due_ms)
         return stored
 
-    async def _build_checkout_request(
-        self, record: Record[PaymentRecord], payment: PaymentRecord, registration: Registration
-    ) -> CheckoutRequest:
-        document = record.document
-        cached_event = await self._event_cache.latest(document.event)
-        (data,) = await decrypt_registrations(self._ports.vault, [registration])
-        return_url = self._links.page(self._links.signer.link(registration.id, registration.holder))
-        if payment.at_door:
-            return_url = self._links.payer_page(registration)
-        return_url += f"/paid?lang={payment.language}" if payment.on_page else "/paid"
-        if not payment.at_door:  # the registration drops the checkout's id once it is paid or closed
-            return_url += f"{'&' if payment.on_page else '?'}payment={record.id}"
-        webhook_url = self._links.provider_webhook(payment.provider, document.organizer)
-        return CheckoutRequest(
-            id=record.id,
-            attempt=payment.attempt,
-            amount_minor=payment.amount_minor,
-            currency=payment.currency,
-            title=cached_event.event.spec.title.best(payment.language)[: limits.PROVIDER_TITLE_MAX_CHARS],
-            email="" if data.person is None or payment.at_door else data.person.email,
-            language=payment.language,
-            success_url=return_url,
-            cancel_url=return_url,
-            notice_url=webhook_url,
-            closes_ms=payment.closes_ms,
-        )
-
     async def _poll_open(
-        self, record: Record[PaymentRecord], registrations: list[Registration], account: StoredProviderAccount
+        self,
+        record: Record[PaymentRecord],
+        registrations: list[Registration],
+        account: StoredProviderAccount,
+        status: ProviderPayment | None,
     ) -> Record[PaymentRecord]:
-        """Poll an open checkout, or close it if it must no longer be paid.
+        """Poll an open checkout unless its `status` is known, or close it if it must no longer be paid.
 
         If the provider cannot close it, it is abandoned: its hold can end, another checkout can begin, and
         money that still arrives is a late payment.
         """
-        payment = deepcopy(record.value)
+        payment = replace(record.value)
         provider = self.accounts.providers[payment.provider]
-        await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
-        if (latest := await self._latest(record)).value.stage is not Stage.OPEN:
-            return latest
-        must_close = not payment.is_abandoned and not await self._validity.is_payable(record, registrations)
-        if must_close:
-            status = await provider.close(account.credentials, payment.provider_id)
-        else:
-            status = await provider.look(account.credentials, payment.provider_id)
+        is_open = not payment.is_abandoned and (status is None or status.state is ProviderPaymentState.OPEN)
+        must_close = is_open and not await self._validity.is_payable(record, registrations)
+        if status is None or must_close:
+            if (latest := await self._await_turn(record, Endpoint.STATUS)).value.stage is not Stage.OPEN:
+                return latest
+            ask = provider.close if must_close else provider.look
+            status = await ask(account.credentials, payment.provider_id)
+            if status.state is ProviderPaymentState.PAID:
+                registrations = await self.purchases.load_registrations(payment) or registrations
         if status.state is ProviderPaymentState.PAID:
             is_recorded = any(
                 order.account and record.id in order.account.test_payments for order in registrations
@@ -646,24 +642,6 @@ class OnlinePayments:
             await self.statements.add_payment(record, status)
         payment.looked_ms = now_ms
         return await self._store(record, payment, now_ms)
-
-    async def _announce_failures(
-        self, record: Record[PaymentRecord], shares: Mapping[str, PaymentShare]
-    ) -> Record[PaymentRecord]:
-        """Queue the webhooks of failed refunds that no fact reports."""
-        document, payment = record.document, deepcopy(record.value)
-        for refund in payment.refunds:
-            if refund.is_unannounced and (share := shares.get(refund.registration)):
-                registration = public_registration(share.registration, self._links.base_url)
-                data = ChangeData(document.organizer, share.event.id, registration)
-                data.refund = PublicRefund(
-                    refund.id, refund.amount_minor, payment.currency, MoneySource.PROVIDER.value, [record.id]
-                )
-                await self._webhooks.queue(ChangeKind.REFUND_FAILED, refund.id, "", data)
-                refund.is_unannounced = False
-        if payment == record.value:
-            return record
-        return await self._store(record, payment, document.due_ms)
 
     async def _mark_paid(
         self,

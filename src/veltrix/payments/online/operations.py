@@ -33,6 +33,7 @@ from veltrix.payments.online.payer import payer_of
 from veltrix.payments.online.purchases import open_checkout_of
 from veltrix.payments.online.records import OnlineRefund, PaymentMode, PaymentRecord, RefundReason, Stage
 from veltrix.payments.online.shares import payment_share_of
+from veltrix.payments.online.step_inputs import StepInputs
 from veltrix.payments.online.throttle import retry_after_s
 from veltrix.payments.online.webhook_monitor import PAYMENT_ID, WebhookMonitor
 from veltrix.payments.operations import check_refunded_ticket
@@ -549,7 +550,7 @@ class OnlinePaymentOperations:
             if payment_id.startswith(CHECK_PAYMENT_PREFIX):  # a test payment of the account check
                 await self._checks.record_webhook(organizer, payment_id)
             else:
-                await self._payments.note_webhook(organizer, payment_id)
+                await self._payments.note_webhook(organizer, payment_id, StepInputs(current_account))
             if account.notice_secret and account.notice_secret_check is SecretCheck.NOT_CHECKED:
                 await self._webhooks.forget_refusals(organizer)  # they concerned the previous secret
             await self._payments.accounts.record_check(organizer, account, SecretCheck.ACCEPTED)

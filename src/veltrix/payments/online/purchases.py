@@ -256,7 +256,7 @@ class Purchases:
         if registration_id != record.value.registration:  # it may belong to another occurrence
             (registration,) = await self._load([registration_id])
             event = registration.event
-        cached_event = await self._event_cache.latest(event)
+        cached_event = await self._event_cache.find(event)
         return await self._commands.submit_named(cached_event, command, COMMAND_TOPIC, f"{record.id}/{name}")
 
     async def _open(

@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from weakref import WeakValueDictionary
 
 from veltrix.domain import limits
+from veltrix.domain.facts import NumberedFact
 from veltrix.jobs.due_work import DueWork, was_claimed_within
 from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.payments.online.throttle import ProviderThrottle
@@ -39,12 +41,38 @@ class RequestedPolls:
         """Reads the stored payment again, without contacting the provider."""
         self._pending: dict[str, dict[str, asyncio.Event]] = {}
         """The running polls by organizer and payment id. Each event is set when its poll ends."""
+        self._credits = WeakValueDictionary[str, asyncio.Future[None]]()
+        """For each payment whose payer waits, a future that is set when the order has the money."""
 
-    async def poll(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+    def apply_fact(self, numbered: NumberedFact) -> None:
+        """Wake the payers whose money has reached their order, whichever process has recorded it."""
+        order = numbered.fact.registration
+        if order and order.account:
+            for payment in order.account.payments:
+                if credit := self._credits.pop(payment.id, None):
+                    credit.set_result(None)
+
+    async def poll_until_credited(self, record: Record[PaymentRecord]) -> Record[PaymentRecord] | None:
+        """Like `poll`, but return None as soon as a worker has credited the order, if that is all to show."""
+        payment, credit = record.value, asyncio.Future[None]()
+        if not (payment.dates or payment.transferred or payment.return_url):
+            credit = self._credits.setdefault(record.id, credit)
+        if not (payment.had_webhook or payment.looked_ms):  # the webhook often comes at the same moment
+            await asyncio.sleep(limits.WEBHOOK_GRACE_S)
+            record = await self._reload(record)
+            if record.value.stage is not payment.stage:
+                return record
+        record = await self.poll(record, credit)
+        return None if credit.done() and record.value.stage is Stage.OPEN else record
+
+    async def poll(
+        self, record: Record[PaymentRecord], credit: asyncio.Future[None] | None = None
+    ) -> Record[PaymentRecord]:
         """Return the payment's latest state, asking the provider if the rate limit allows it."""
         if record.value.has_unread_webhook and self._expects_worker(record):
-            record = await self._await_worker(record)
-            if record.value.stage is not Stage.OPEN:
+            credit = credit or asyncio.Future()
+            record = await self._await_worker(record, credit)
+            if credit.done() or record.value.stage is not Stage.OPEN:
                 return record
         organizer = record.document.organizer
         pending = self._pending.setdefault(organizer, {})
@@ -73,13 +101,16 @@ class RequestedPolls:
         is_due = record.document.due_ms <= now_ms
         return is_due or was_claimed_within(record, sum(limits.CONFIRMATION_PAUSES_S), now_ms)
 
-    async def _await_worker(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+    async def _await_worker(
+        self, record: Record[PaymentRecord], credit: asyncio.Future[None]
+    ) -> Record[PaymentRecord]:
         """Wait briefly for the worker that a webhook has started, in this process or in another one."""
-        if await self._work.join(record, sum(limits.CONFIRMATION_PAUSES_S)):
-            return await self._reload(record)
+        step = self._work.running_step(record) or credit
         for pause_s in limits.CONFIRMATION_PAUSES_S:
-            await asyncio.sleep(pause_s)
+            await asyncio.wait([credit, step], timeout=pause_s, return_when=asyncio.FIRST_COMPLETED)
+            if credit.done():
+                break
             record = await self._reload(record)
-            if not record.value.has_unread_webhook:
+            if step.done() or not record.value.has_unread_webhook:
                 break
         return record

@@ -31,7 +31,7 @@ from veltrix.ports.order_rows import (
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.registrations.order_rows.figures import label_figures, order_row
-from veltrix.registrations.order_rows.writer import OrderRowWriter, read_orders
+from veltrix.registrations.order_rows.writer import EncryptTexts, OrderRowWriter, read_orders
 
 _NEEDS_ATTENTION: Final = Label.REFUND_OWED | Label.REFUND_ELSEWHERE | Label.CANCELLED_DAY | Label.MONEY_KEPT
 """The orders that cause tasks even after their event is over."""
@@ -114,8 +114,15 @@ class _ScannedOrders(EventOrders):
 class OrderRows:
     """Results include everything that was committed before the call. Methods may raise `PortError`."""
 
-    def __init__(self, store: OrderRowStore, queries: Queries, partitions: int, clock: Clock) -> None:
-        self.writer = OrderRowWriter(store, queries, partitions, clock)
+    def __init__(
+        self,
+        store: OrderRowStore,
+        queries: Queries,
+        partitions: int,
+        clock: Clock,
+        encrypt_texts: EncryptTexts | None = None,
+    ) -> None:
+        self.writer = OrderRowWriter(store, queries, partitions, clock, encrypt_texts)
         self._store = store
         self._queries = queries
 

@@ -1,4 +1,4 @@
-"""Adds the search texts to new order rows, in a task of its own so that figures never wait for the vault.
+"""Adds the search texts to the order rows that were written without them.
 
 A search computes the texts that are still missing, so this work only makes searches faster.
 """
@@ -41,6 +41,8 @@ async def write_search_texts(
                     ports.order_rows, ports.queries, ports.vault, ports.entropy, partition
                 ):
                     await throttle()
+                if await ports.order_rows.without_text(partition, 1):
+                    rows.note_written(partition)
                 failure_log.record_success()
             except Exception as error:
                 rows.note_written(partition)
@@ -51,7 +53,7 @@ async def write_search_texts(
 async def write_text_page(
     store: OrderRowStore, queries: Queries, vault: Vault, entropy: Entropy, partition: int
 ) -> bool:
-    """Return whether texts were stored. If the cursor has moved instead, whoever moved it continues."""
+    """Return whether texts were stored, which fails if the cursor moves meanwhile."""
     cursor = (await store.cursors()).get(partition)
     seqs = await store.without_text(partition, limits.ORDER_ROWS_PAGE)
     if not cursor or not seqs:

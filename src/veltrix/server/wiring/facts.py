@@ -58,6 +58,7 @@ def fact_follower(
             base.people.apply_fact,
             *(reaction.apply_fact for reaction in reactions),
             features.draw_worker.apply_fact,
+            features.online_payments.requested_polls.apply_fact,
             features.tasks.list.apply_fact,
             registrations.changes.publish,
             features.door_lists.publish,

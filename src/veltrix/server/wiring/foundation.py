@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import partial
 
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.cache_updates import CacheUpdates
@@ -89,6 +90,7 @@ from veltrix.records.withheld_mails import WithheldMailStore
 from veltrix.registrations.bounced_mail import BouncedMail
 from veltrix.registrations.live.queue_position import WatchersByPartition
 from veltrix.registrations.order_rows.reader import OrderRows
+from veltrix.registrations.order_rows.search_text import encrypt_texts
 from veltrix.registrations.people import People
 from veltrix.registrations.people_index import PeopleIndex
 from veltrix.registrations.rows import RegistrationRows
@@ -245,7 +247,7 @@ class Foundation:
         self.event_cache = EventCache(ports.queries, ports.vault, consistent_reads=self.reads)
         self.waitlists = WaitlistPositions(ports.queries)
         self.cache_updates = CacheUpdates(self.event_cache, self.waitlists)
-        self.orders = OrderRows(ports.order_rows, ports.queries, ports.log.identity.partitions, ports.clock)
+        self.orders = _order_rows(ports)
         self.people = self._build_people(externals.people)
 
         self.queue_watchers = WatchersByPartition(ports.log.identity.partitions, settings.stream_coalesce_s)
@@ -379,3 +381,8 @@ def _code_guesses(clock: Clock, settings: Settings) -> RateLimiter:
     per_s = 1 / limits.CODE_GUESS_S
     burst = limits.CODE_GUESSES_MAX
     return RateLimiter(clock, per_s, burst, settings.trusted_proxies, settings.rate_buckets, "codes ")
+
+
+def _order_rows(ports: Ports) -> OrderRows:
+    encrypt = partial(encrypt_texts, ports.vault, ports.entropy)
+    return OrderRows(ports.order_rows, ports.queries, ports.log.identity.partitions, ports.clock, encrypt)

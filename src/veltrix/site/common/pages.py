@@ -253,6 +253,24 @@ class Pages:
     ) -> HttpResponse:
         """Submit a command, wait for its decision, and redirect to the registration's page, which shows a
         confirmation. Raises `Problem` if the command is refused."""
+        outcome = await self.submit_change(request, access, identity, command, content)
+        # The query parameter `done` selects the confirmation message.
+        confirmation = identity.route.rpartition("/")[2]
+        if isinstance(command, Cancel | ChooseAddOn) and command.seat is not None:
+            confirmation += f"&seat={command.seat}"
+        if isinstance(outcome, QueuedCommand):
+            confirmation = "pending"
+        return self.redirect(request, f"/r/{access.link}", f"&done={confirmation}")
+
+    async def submit_change(
+        self,
+        request: HttpRequest,
+        access: RegistrationAccess,
+        identity: RequestIdentity,
+        command: Command,
+        content: str,
+    ) -> DecidedCommand | QueuedCommand:
+        """Submit a command, and wait for its decision. Raises `Problem` if the command is refused."""
         request_content = fingerprint_content((identity.route, access.registration.id, content))
         envelope = self._submitter.envelope(identity, access.cached_event, command, request_content)
         access.add_preconditions(envelope)
@@ -261,15 +279,9 @@ class Pages:
             envelope, access.cached_event.event, access.registration
         )
         outcome = await self._submitter.submit_form(request, envelope, access.cached_event.partition)
-        # The query parameter `done` selects the confirmation message.
-        confirmation = identity.route.rpartition("/")[2]
-        if isinstance(command, Cancel | ChooseAddOn) and command.seat is not None:
-            confirmation += f"&seat={command.seat}"
-        if isinstance(outcome, QueuedCommand):
-            confirmation = "pending"
-        elif outcome.decision.outcome is not Outcome.ACCEPTED:
+        if isinstance(outcome, DecidedCommand) and outcome.decision.outcome is not Outcome.ACCEPTED:
             raise self._submitter.refusal_problem(request, outcome)
-        return self.redirect(request, f"/r/{access.link}", f"&done={confirmation}")
+        return outcome
 
     def registration_path(self, request: HttpRequest, decided: DecidedCommand) -> str:
         """The path of an accepted registration's page. Raises the `Problem` of a refused one."""

@@ -93,8 +93,8 @@ class PayPages:
         request.
         """
 
-        async def submit(command: OpenPayment) -> HttpResponse:
-            return await self._pages.submit_and_redirect(request, access, identity, command, command.payment)
+        async def submit(command: OpenPayment) -> object:
+            return await self._pages.submit_change(request, access, identity, command, command.payment)
 
         organizer = access.cached_event.event.organizer
         language = self._pages.language(request)
@@ -124,14 +124,17 @@ class PayPages:
         open_payment = await self._payments.find_open_checkout(
             access.cached_event.event.organizer, access.registration
         )
+        url_payment = await self._payment_from_url(request, access, open_payment)
         if open_payment is not None:
+            is_same_payment = url_payment is open_payment
             open_payment = await self._payments.check_on_return(open_payment)
+            if is_same_payment:
+                url_payment = open_payment
         # A payment that an external shop started through the API returns to that shop's `return_url`.
-        url_payment = await self._payment_from_url(request, access)
         if url_payment is not None and url_payment.value.return_url:
             if open_payment is None and url_payment.value.stage is Stage.OPEN:
                 # The registration shows no open payment any more, so the payment record is stale.
-                url_payment = await self._payments.check_on_return(url_payment)
+                url_payment = await self._payments.check_on_return(url_payment) or url_payment
             return _redirect_to_shop(url_payment.value.return_url, _payment_result(url_payment.value, now_ms))
         # The order page hides the message "paid" if an amount is still due.
         result = "paid" if open_payment is None else _payment_result(open_payment.value, now_ms)
@@ -139,11 +142,13 @@ class PayPages:
         return self._pages.redirect(request, f"/r/{access.link}", f"&done={message_key}")
 
     async def _payment_from_url(
-        self, request: HttpRequest, access: RegistrationAccess
+        self, request: HttpRequest, access: RegistrationAccess, open_payment: Record[PaymentRecord] | None
     ) -> Record[PaymentRecord] | None:
         """The payment in the URL, if the holder of this registration began it."""
         payment_id = lenient_query(request.scope).get("payment", "")
         registration = access.registration
+        if open_payment is not None and open_payment.id == payment_id:
+            return open_payment
         if not is_id(PAYMENT, payment_id):
             return None
         record = await self._payments.records.get(access.cached_event.event.organizer, payment_id)
@@ -162,6 +167,7 @@ class PayPages:
             failed_to_open = record is None or record.value.problem
             return self._pages.redirect(request, return_path, "&done=unopened" if failed_to_open else "")
         wait_s = self._payments.wait_s(record)
+        is_queued = wait_s > 0 or self._payments.is_provider_busy(record)
         # With placeholders for the personal URLs, all buyers can share one cached rendering.
         placeholders = Placeholders({})
         return self._pages.page(
@@ -172,7 +178,7 @@ class PayPages:
             returns_to_order=return_path.startswith("/r/"),
             url=placeholders.insert(record.value.url),
             wait_s=round(wait_s),
-            again_s=retry_after_s(wait_s),
+            again_s=retry_after_s(wait_s) if is_queued else limits.PAYER_RETRY_S,
         )
 
 

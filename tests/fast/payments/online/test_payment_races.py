@@ -4,6 +4,11 @@ A hold is the seat reservation of an unpaid €25 order. `provider.busy = n` mak
 its next n requests, and `advance` runs the background worker's next step for one payment.
 """
 
+import asyncio
+from unittest.mock import AsyncMock
+
+import pytest
+
 from tests.support.clock import wall_clock
 from tests.support.payments.shop import (
     create_held_order,
@@ -31,6 +36,63 @@ async def test_checkout_is_not_opened_after_the_hold_was_released():
 
         await eventually(closed)
         assert provider.pages == {}
+
+
+async def test_a_delayed_request_reads_the_order_again_before_it_opens_the_checkout():
+    async with online_shop() as (platform, provider, event):
+        registration, link = await create_held_order(platform, event)
+        payments = platform.service.features.online_payments
+        advance = payments.advance
+
+        async def advance_after_release(*arguments):
+            await platform.organizer.post(f"/v1/registrations/{registration}/release", json={})
+            await asyncio.sleep(1.5)
+            return await advance(*arguments)
+
+        payments.advance = advance_after_release
+        page = await platform.public.get(f"/r/{link}/checkout")
+        assert (page.headers["location"].partition("?")[0], provider.pages) == (f"/r/{link}", {})
+
+
+@pytest.mark.parametrize("has_webhook", [False, True])
+async def test_the_order_is_read_after_the_provider_has_answered(has_webhook):
+    async with online_shop() as (platform, provider, event):
+        registration, link = await create_held_order(platform, event)
+        payment, look = (await start_online_payment(platform, link))["id"], provider.look
+        provider.pay(payment)
+        orders = platform.service.features.online_payments.purchases
+        orders.record_paid = AsyncMock(wraps=orders.record_paid)
+
+        async def look_during_release(*arguments):
+            provider.look = look
+            await platform.organizer.post(f"/v1/registrations/{registration}/release", json={})
+            return await look(*arguments)
+
+        provider.look = look_during_release
+        await (
+            send_payment_webhook(platform, payment) if has_webhook else platform.public.get(f"/r/{link}/paid")
+        )
+        await asyncio.sleep(5)
+        assert orders.record_paid.await_args.args[1][0].status != "held"
+        assert provider.page_of(payment).refunded_minor == 2500
+
+
+async def test_a_buyer_who_returns_just_before_the_webhook_shares_its_poll():
+    async with online_shop() as (platform, provider, event):
+        _, link = await create_held_order(platform, event)
+        payment, look = (await start_online_payment(platform, link))["id"], provider.look
+        provider.pay(payment)
+
+        async def distant_look(*arguments):
+            return await asyncio.sleep(0.3, await look(*arguments))
+
+        provider.look = AsyncMock(wraps=distant_look)
+        page = asyncio.create_task(platform.public.get(f"/r/{link}/paid"))
+        await asyncio.sleep(0.01)
+        await send_payment_webhook(platform, payment)
+        assert "done=paid" in (await page).headers["location"]
+        await asyncio.sleep(5)
+        assert provider.look.await_count == 1
 
 
 async def test_hold_is_extended_while_the_provider_is_unavailable(monkeypatch):

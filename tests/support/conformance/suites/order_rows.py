@@ -146,6 +146,15 @@ async def test_a_row_has_a_text_from_its_addition_until_the_row_is_replaced(rows
     assert (await rows.without_text(0, 9), await rows.without_text(1, 9)) == ([], [4])
 
 
+async def test_a_row_can_be_written_with_its_text(rows):
+    text = StoredText(SearchText("reg_a", BO.arrival, "#1#", "\nreg_a", ""), [("key_1", b"\0\xff")])
+    (change,) = gala(BO._replace(seq=10), ADA._replace(seq=11))
+    change.texts = {"reg_a": text}
+    assert await rows.write(0, FIRST, SECOND, [change])
+    assert [row.text for row in await rows.texts([GALA], 9, 9)] == [text, None]
+    assert sorted(await rows.without_text(0, 9)) == [5, 11]
+
+
 async def test_texts_are_ordered_by_event_and_fact(rows):
     texts = await rows.texts([FAIR, TALK, GALA], 3, 9)
     assert [row.registration for row in texts] == ["reg_a", "reg_b", "reg_x"]

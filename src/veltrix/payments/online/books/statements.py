@@ -18,6 +18,7 @@ from itertools import takewhile
 from typing import Final
 
 import msgspec
+from cachetools import TTLCache
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
@@ -87,6 +88,10 @@ class ProviderStatements:
         self._payments = payment_records(ports.documents, signer, ports.entropy)
         self._progress = RecordStore(ports.documents, signer, ports.entropy, "provider_statement", _Progress)
         self.rows = ProviderRows(ports.documents, signer, ports.entropy)
+        self._scheduled: TTLCache[tuple[str, str], bool] = TTLCache(
+            limits.STATEMENTS_SCHEDULED_CACHED, limits.STATEMENT_SCHEDULED_FRESH_S, ports.clock.monotonic_s
+        )
+        """The accounts that were recently seen to have a progress record."""
         self.work = DueWork(WorkKind.STATEMENT, self._progress, self._step, retries)
 
     async def add_payment(self, record: Record[PaymentRecord], status: ProviderPayment) -> None:
@@ -105,7 +110,9 @@ class ProviderStatements:
             )
             rows.append(await self._row(account_id, movement, record.document.event))
         await self.rows.append(organizer, rows)
-        await self._load_or_create_progress(organizer, account_id)
+        if (organizer, account_id) not in self._scheduled:
+            await self._load_or_create_progress(organizer, account_id)
+            self._scheduled[organizer, account_id] = True
         if status.dispute_status is DisputeStatus.UNKNOWN:
             await self._accounts.check_permissions(organizer)
 

@@ -1,8 +1,8 @@
 // The page of an order: reloads it when something pending changes, and keeps its tickets for offline use.
 const page = document.querySelector("article[data-page]");
 const RETRY_MS = 1_500;
-const PAYMENT_CHECK_MS = 2_000;
-const PAYMENT_CHECKS_MAX = 30;
+const PAYMENT_CHECK_MS = 1_500;
+const PAYMENT_CHECKS_MAX = 40;
 const SAFARI_KEEPS_MS = 7 * 86_400_000; // after the last visit; all browsers on iOS use its engine
 let source = null;
 
