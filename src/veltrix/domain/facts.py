@@ -227,6 +227,7 @@ TEST_PAYMENT: Final = "test_payment"
 """A recorded payment turned out to be test money, and has left the books."""
 ACCOUNT_SETTLED: Final = "account_settled"
 """The reason of a change that corrected VAT, or removed the unpaid charges for a cancelled event."""
+POSTPONEMENT_RESTORED: Final = "undated"
 VAT_RESTORED: Final = "vat"
 """The reason of an event's change that only restored its VAT history. It leads to no notice."""
 

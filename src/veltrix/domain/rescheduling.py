@@ -5,11 +5,13 @@ day, programme item and sale deadline moves by a week too. A programme item can 
 slots, such as a tour every 30 minutes, which moves with it. Once the settings are saved, `rescheduled_order`
 adjusts each order's check-ins and payment deadline.
 
-Everything moves by wall-clock time, so 10:00 stays 10:00 across a change of daylight saving time.
+Everything moves by wall-clock time, so 10:00 stays 10:00 across a change of daylight saving time or of the
+time zone. What belongs to the held days of a paused course stays.
 """
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from copy import copy
 from dataclasses import astuple, replace
 from datetime import datetime, timedelta
@@ -19,11 +21,11 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import AccessCode, Day, Event, EventSpec, EventStatus, TicketType, Window
-from veltrix.domain.events.local_times import existing_time, existing_times
+from veltrix.domain.events.local_times import existing_time, existing_times, instant_ms
 from veltrix.domain.events.programme import ProgrammeItem
 from veltrix.domain.money.transfer_calendar import transfer_due_ms
 from veltrix.domain.money.unpaid import is_provisional
-from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Ticket
 from veltrix.domain.slots.spanning import extended_to_last_slot, outer_slots
 from veltrix.domain.slots.timetable import is_night, item_date, item_period, item_start
 
@@ -45,10 +47,10 @@ def shifted_times(period: Day | EventSpec, shift: timedelta, zone: str) -> tuple
     return existing_times(starts, ends, zone)
 
 
-def shifted_ms(at_ms: int, shift: timedelta, zone: str) -> int:
-    if not shift:
-        return at_ms  # adding nothing would lose the second occurrence of a repeated hour
-    return round((datetime.fromtimestamp(at_ms / 1000, ZoneInfo(zone)) + shift).timestamp() * 1000)
+def shifted_ms(at_ms: int, shift: timedelta, zone: str, new_zone: str = "") -> int:
+    moment = datetime.fromtimestamp(at_ms / 1000, ZoneInfo(zone)).replace(tzinfo=ZoneInfo(new_zone or zone))
+    # Adding nothing would lose the second occurrence of a repeated hour.
+    return round((moment + shift if shift else moment).timestamp() * 1000)
 
 
 def shift_to(spec: EventSpec, starts_local: str, ends_local: str) -> timedelta:
@@ -59,28 +61,64 @@ def shift_to(spec: EventSpec, starts_local: str, ends_local: str) -> timedelta:
 
 def total_shift_minutes(event: Event, spec: EventSpec) -> int:
     """Return `Moves.shift_minutes` after a rescheduling to `spec`."""
-    shift = shift_to(event.spec, spec.starts_local, spec.ends_local)
+    old, new = with_held_days(event.spec, {day.key for day in spec.held_days()}).remainder(), spec.remainder()
+    zone_shift_ms = instant_ms(old.starts_local, new.time_zone) - old.planned_start_ms()
+    shift = shift_to(old, new.starts_local, new.ends_local) + timedelta(milliseconds=zone_shift_ms)
     return event.moves.shift_minutes + shift // timedelta(minutes=1)
 
 
+def with_held_days(spec: EventSpec, keys: Collection[str]) -> EventSpec:
+    return replace(spec, days=tuple(replace(day, took_place=day.key in keys) for day in spec.days))
+
+
 def rescheduled(
-    spec: EventSpec, starts_local: str, ends_local: str, now_ms: int | None, *, opens_earlier: bool = False
+    spec: EventSpec,
+    starts_local: str,
+    ends_local: str,
+    now_ms: int | None,
+    *,
+    opens_earlier: bool = False,
+    zone: str = "",
 ) -> EventSpec:
     """Return the event's settings at a new time, with days, programme and deadlines shifted like the start.
+
+    The times are those of `spec.remainder()`, in a new `zone` if one is given.
 
     `now_ms` is None for a copy, of which nothing has happened or was announced. Raises `ValueError` or
     `OverflowError` if a resulting time cannot be expressed.
     """
-    shift = shift_to(spec, starts_local, ends_local)
-    after = replace(spec, starts_local=starts_local, ends_local=ends_local, postponed_ms=None).with_days(
-        Day(day.key, *shifted_times(day, shift, spec.time_zone), day.cancelled, refund=day.refund)
-        for day in spec.days
+    shift, zone = shift_to(spec.remainder(), starts_local, ends_local), zone or spec.time_zone
+    after = replace(spec, starts_local=starts_local, ends_local=ends_local, time_zone=zone, postponed_ms=None)
+    after = after.with_days(_shifted_days(spec, shift, zone))
+    after = replace(
+        after, programme=tuple(_following_item(spec, after, item, shift) for item in spec.programme)
     )
-    programme = tuple(_shifted_item(spec, after, item, shift) for item in spec.programme)
-    after = replace(after, programme=programme)
-    if shift:
+    if shift or zone != spec.time_zone:
         after = _WindowShift(spec, after, shift, now_ms, opens_earlier).apply()
     return extended_to_last_slot(after)
+
+
+def _shifted_days(spec: EventSpec, shift: timedelta, zone: str) -> list[Day]:
+    """Shift all days but the held ones, and those that were cancelled before a pause."""
+    paused_at = spec.remainder().starts_local if spec.held_days() else ""
+    days = [
+        day
+        if day.took_place or day.starts_local < paused_at
+        else Day(day.key, *shifted_times(day, shift, zone), day.cancelled, refund=day.refund)
+        for day in spec.days
+    ]
+    return sorted(days, key=lambda day: day.starts_local) if paused_at else days
+
+
+def _following_item(
+    before: EventSpec, after: EventSpec, item: ProgrammeItem, shift: timedelta
+) -> ProgrammeItem:
+    """Shift a programme item, unless its day stays."""
+    staying_dates = {day.starts_local[:10] for day in before.days if day in after.days}
+    stays = item_date(before, item).isoformat() in staying_dates
+    shifted = _shifted_item(before, after, item, timedelta() if stays else shift)
+    # After a long pause, a programme cannot number the item's day. That must not prevent the new date.
+    return item if before.held_days() and shifted.day > limits.PROGRAMME_DAYS_MAX else shifted
 
 
 def _shifted_item(
@@ -123,12 +161,17 @@ class _WindowShift:
     ) -> None:
         self._spec = spec
         self._shift = shift
+        self._old_zone = before.time_zone
+        self._held_until_ms = max(
+            (day.planned_end_ms(before.time_zone) for day in before.held_days()), default=0
+        )
         self._now_ms = now_ms
         self._passed_ms = now_ms and before.schedule_time_ms(now_ms)
         """The old times up to this one have taken effect. Nothing does while an event is postponed."""
         self._kept_ms: set[int | None] = set()
         """The announced openings. A period that closes at one of them keeps that end, to leave no gap."""
-        if now_ms is not None and shift < timedelta() and not opens_earlier:
+        is_earlier = spec.remainder().planned_start_ms() < before.remainder().planned_start_ms()
+        if now_ms is not None and is_earlier and not opens_earlier:
             self._kept_ms = {
                 window.opens_ms for _, window in sale_windows(spec) if (window.opens_ms or 0) > now_ms
             }
@@ -155,7 +198,8 @@ class _WindowShift:
         )
 
     def _shifted_ms(self, at_ms: int) -> int:
-        return shifted_ms(at_ms, self._shift, self._spec.time_zone)
+        shift = self._shift if at_ms > self._held_until_ms else timedelta()
+        return shifted_ms(at_ms, shift, self._old_zone, self._spec.time_zone)
 
     def _is_past(self, at_ms: int | None) -> bool:
         return at_ms is not None and self._passed_ms is not None and at_ms <= self._passed_ms
@@ -171,7 +215,7 @@ class _WindowShift:
         if window.closes_ms is None or window.closes_ms in self._kept_ms:
             return Window(opens_ms, window.closes_ms)
         if closes_ms <= (self._now_ms or 0) or (self._kept_ms and closes_ms <= self._first_sale_ms(window)):
-            closes_ms = min(window.closes_ms, self._spec.planned_start_ms())
+            closes_ms = min(window.closes_ms, self._spec.remainder().planned_start_ms())
         return window if self._kept_ms and closes_ms <= (opens_ms or 0) else Window(opens_ms, closes_ms)
 
     def _first_sale_ms(self, window: Window) -> int:
@@ -246,7 +290,7 @@ def rescheduled_order(event: Event, order: Registration) -> Registration:
     rescheduling = event.moves
     after = copy(order)
     after.seats = tuple(
-        replace(ticket, checked_in_ms=None, visits=UNSET)
+        _revalidated(event, ticket)
         if ticket.checked_in_ms is not None and ticket.checked_in_ms < rescheduling.revalidated_ms
         else ticket
         for ticket in order.seats
@@ -260,6 +304,17 @@ def rescheduled_order(event: Event, order: Registration) -> Registration:
             transfer_due_ms(spec, rescheduling.rescheduled_ms, regular_deadline_ms), spec.effective_end_ms()
         )
     return after
+
+
+def _revalidated(event: Event, ticket: Ticket) -> Ticket:
+    """Return a ticket without its earlier check-ins, except for its attendance on held days."""
+    held = {day.key for day in event.spec.held_days()}
+    held |= {row.key for row in event.spec.slot_rows if row.day in held}
+    visits = ticket.visits or ()
+    if not any(visit.list_key in held for visit in visits):
+        return replace(ticket, checked_in_ms=None, visits=UNSET)
+    kept = (visit for visit in visits if visit.list_key in held or visit.at_ms >= event.moves.revalidated_ms)
+    return replace(ticket, visits=tuple(kept))
 
 
 def _has_usual_transfer_deadline(order: Registration) -> bool:

@@ -31,11 +31,11 @@ from veltrix.domain.commands import (
     GiveUpBeacon,
     OpenEvent,
 )
-from veltrix.domain.events.event import Event, EventSpec, EventStatus, FullRefund, SeriesMembership
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, SeriesMembership
 from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
+from veltrix.domain.money.refund_offers import with_requested_offer
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rescheduling import has_just_ended, with_slots_shifted
-from veltrix.domain.rules.events import full_refund_until_ms
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.slots.spanning import extended_to_last_slot, with_stable_slot_numbers
@@ -427,16 +427,18 @@ class EventOperations:
         if versions_form and spec.form != event.spec.form:
             spec = replace(spec, form=replace(spec.form, version=spec.form.version + 1))
         old_series = event.spec.series
+        keeps_start = spec.remainder().starts_local == event.spec.remainder().starts_local
         spec = replace(
             spec,
             series=request.series
             or (None if old_series is None else edited_occurrence(old_series, event.spec, spec)),
-            postponed_ms=event.spec.postponed_ms if spec.starts_local == event.spec.starts_local else None,
+            postponed_ms=event.spec.postponed_ms if keeps_start else None,
+            abandoned=event.spec.abandoned,
             refund_cutoffs=event.spec.refund_cutoffs,
         )
         published = event.status is not EventStatus.DRAFT
         if published and not faults and "full_refund_until" not in patch:
-            spec = await self._with_full_refund(event, spec)
+            spec = await self._with_full_refund(view, spec)
         faults += faults_in_body(check_change(event.spec, spec, published=published), merged_body)
         if (sold_day_faults := check_sold_days(event.spec, spec)) and await self._has_registrations(event):
             faults += faults_in_body(sold_day_faults, merged_body)
@@ -455,15 +457,11 @@ class EventOperations:
         if faults:
             raise invalid_body(*faults)
         spec = await self._adjust_slots_and_links(view, spec) if published else spec
-        note = (
-            sanitize_line(" ".join((merged_body.change_note or "").split()))
-            if "change_note" in patch
-            else UNSET
-        )
+        note = sanitize_line(" ".join((merged_body.change_note or "").split()))
         return ChangeEvent(
             spec,
             event.version,
-            note,
+            note if "change_note" in patch else UNSET,
             silent=merged_body.notify is False or UNSET,
             keep_sold_vat=merged_body.keep_sold_vat or UNSET,
         )
@@ -610,21 +608,16 @@ class EventOperations:
             await self._helper_links.extend_link_retention(view.event, ends_ms)
         return spec
 
-    async def _with_full_refund(self, event: Event, spec: EventSpec) -> EventSpec:
+    async def _with_full_refund(self, view: EventView, spec: EventSpec) -> EventSpec:
         """Add a period for full refunds if a paid event that has registrations changes its start or venue."""
-        old_spec = event.spec
+        old_spec = view.event.spec
         if spec.payment is None or check_change(old_spec, spec, published=True):
             return spec
-        now_ms = self._clock.now_ms()
-        until_ms = full_refund_until_ms(spec, now_ms)
-        start_or_venue_changed = (
-            spec.planned_start_ms() != old_spec.planned_start_ms() or spec.venue != old_spec.venue
-        )
-        if not start_or_venue_changed or until_ms <= now_ms:
+        is_unchanged = spec.planned_start_ms() == old_spec.planned_start_ms() and spec.venue == old_spec.venue
+        if is_unchanged or not await self._has_registrations(view.event):
             return spec
-        if not await self._has_registrations(event):
-            return spec
-        return replace(spec, full_refund=FullRefund(until_ms))
+        follows_start = await self._submitter.gateway.has_rules(view.partition, Fix.OFFER_ENDS_AT_START.since)
+        return with_requested_offer(spec, self._clock.now_ms(), follows_start=follows_start)
 
     async def _has_registrations(self, event: Event) -> bool:
         return bool(await self._queries.registrations(Filter(event.id), after=-1, limit=1))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.events.terms import FullRefund, QuantityDiscount
 from veltrix.domain.money.refunds import usable_terms
 from veltrix.domain.money.returns import full_refund_for
 from veltrix.domain.orders.registration import PromisedRefund, Registration
@@ -53,8 +53,17 @@ def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, l
     text_key = "full_refund_payer" if is_paid_by_others else "full_refund"
     deadline = Formatter(language, now_ms, read_later=True).deadline(offer.until_ms, zone)
     later_steps = [step for step in promised if offer.until_ms < step.until_ms]
-    full_refund_text = texts(language, "pages")[text_key].format(deadline=deadline)
+    full_refund_text = texts(language, "pages")[text_key].format(
+        deadline=offer_deadline(offer, deadline, language)
+    )
     return f"{full_refund_text} {refund_terms(later_steps, now_ms, zone, language)}".rstrip()
+
+
+def offer_deadline(offer: FullRefund, deadline: str, language: str) -> str:
+    """Add to the formatted deadline of an automatic offer that an earlier start would end the offer."""
+    if offer.earliest_end_ms == offer.until_ms:
+        return deadline
+    return str(texts(language, "formats")["or_until_start"].format(deadline=deadline))
 
 
 def discount_text(discount: QuantityDiscount, titles: Sequence[str], language: str) -> str:

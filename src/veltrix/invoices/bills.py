@@ -207,6 +207,7 @@ class Bill:
             holder=1,
             paid_minor=self.paid_minor,
             order=self.order,
+            undated=not spec.has_date() or UNSET,
         )
 
     def has_current_service_dates(self) -> bool:
@@ -221,6 +222,7 @@ class Bill:
             line.day == day_by_ticket.get(line.seats[0], starts[:_DATE_CHARS])
             if line.day
             else (invoice.starts, invoice.ends) == (starts, ends)
+            and not (invoice.undated and self.cached_event.event.spec.has_date())
             for invoice in self.open_invoices
             for line in without_tickets(invoice.lines, self._split_off_tickets)
             if not line.kept

@@ -98,13 +98,7 @@ def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: M
             "rsm:SupplyChainTradeTransaction",
             *_lines(invoice, texts),
             _agreement(texts),
-            _node(
-                "ram:ApplicableHeaderTradeDelivery",
-                _node(
-                    "ram:ActualDeliverySupplyChainEvent",
-                    _node("ram:OccurrenceDateTime", _date(invoice.ends[:10])),
-                ),
-            ),
+            _delivery(invoice),
             _settlement(invoice, texts, terms),
         )
     )
@@ -153,6 +147,14 @@ def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
             )
         )
     return items
+
+
+def _delivery(invoice: Invoice) -> str:
+    """Return the date of delivery (BT-72), which is optional. The schema requires its parent element."""
+    if invoice.undated:
+        return "<ram:ApplicableHeaderTradeDelivery/>"
+    day = _node("ram:OccurrenceDateTime", _date(invoice.ends[:10]))
+    return _node("ram:ApplicableHeaderTradeDelivery", _node("ram:ActualDeliverySupplyChainEvent", day))
 
 
 def _agreement(texts: InvoiceTexts) -> str:

@@ -20,7 +20,7 @@ from msgspec import UNSET
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.money.invoicing import rate_sums
 from veltrix.domain.orders.registration import Invoice, InvoiceLine
-from veltrix.formatting.formats import NO_BREAK, amount, format_percent
+from veltrix.formatting.formats import NO_BREAK, abandoned_text, amount, format_percent
 from veltrix.invoices.content import (
     InvoiceConventions,
     InvoiceParty,
@@ -194,7 +194,10 @@ class _InvoiceLayout:
             (words["number"], invoice.name),
             (words["date"], self._day(invoice.date)),
             (words["paid_on"], paid_on),
-            (words["service"], service_period),
+            (
+                words["service"],
+                abandoned_text(service_period, invoice.language) if invoice.undated else service_period,
+            ),
             (words["order"], buyer.order),
             (words["buyer_vat_id"], buyer.vat_id),
             (words["buyer_tax_number"], buyer.tax_number),
@@ -269,6 +272,8 @@ class _InvoiceLayout:
             return "pay_until" if has_legacy_wording or invoice.due <= invoice.date else "pay_before"
         if not self._content.at_door:
             return "pay"
+        if invoice.undated:
+            return "pay_at_door_begun"
         # "pay_at_door" names the event's first day, which does not suit an event that has begun, or tickets
         # that are valid on any day.
         if has_legacy_wording or (invoice.date <= invoice.starts and not self._content.any_day):

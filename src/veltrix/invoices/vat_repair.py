@@ -1,16 +1,12 @@
 """Background work that repairs the VAT which release 1.1.0 has lost (`domain/money/lost_vat.py`).
 
-The repair begins when all partitions have left the rules of that release, so that none of its processes
-writes any more. It restores each affected event's history, corrects the charges, and lists the wrong
-invoices. Each part does only what is still missing, so an interrupted repair begins again.
+The repair restores each affected event's history, corrects the charges, and lists the wrong invoices.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from contextlib import suppress
-from typing import Final
 
 import msgspec
 
@@ -24,25 +20,23 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.lost_vat import VatReconstruction
 from veltrix.domain.money.lost_vat_survey import VatSurvey
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Fix, Since
 from veltrix.invoices.bills import orders_of
 from veltrix.invoices.reconciler import InvoiceReconciler
 from veltrix.invoices.wrong_invoices import WrongInvoices
-from veltrix.jobs.due_work import DueWork, Retries, was_claimed_within
+from veltrix.jobs.due_work import Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import SystemCommands
+from veltrix.jobs.update_repairs import UpdateRepair
 from veltrix.observability.logging import get_logger
 from veltrix.ports.paging import all_registrations, fact_pages
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.fact_reader import Throttle
-from veltrix.records.store import Record, RecordStore
+from veltrix.records.store import RecordStore
 from veltrix.registrations.attendee_lookup import small_batches
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
-_NO_ORGANIZER: Final = ""
-_NEVER: Final = 0
 
 
 class RepairedVat(msgspec.Struct):
@@ -52,10 +46,6 @@ class RepairedVat(msgspec.Struct):
     books_minor: int
     """The change in sales without an invoice. The others change only with a new invoice."""
     currency: str
-
-
-class _LeaseLost(Exception):
-    """The repair was requested again, or another process has taken it over."""
 
 
 class VatRepair:
@@ -75,40 +65,15 @@ class VatRepair:
         self._commands = system_commands
         self._bills = reconciler.bills
         self.wrong_invoices = WrongInvoices(ports, signer, reconciler)
-        self._create_throttle = create_throttle
-        self._requests = RecordStore(ports.documents, signer, ports.entropy, "vat_repair", int)
+        requests = RecordStore(ports.documents, signer, ports.entropy, "vat_repair", int)
         self.results = RecordStore(ports.documents, signer, ports.entropy, "repaired_vat", RepairedVat)
         """The results by event id. A task shows each until it expires."""
-        self.work = DueWork(WorkKind.VAT_REPAIR, self._requests, self._step, retries)
-
-    async def schedule(self, rules_version: int) -> None:
-        """Request the repair, after a partition with a past has adopted this rules version."""
-        if rules_version >= Since.STORED_VAT:
-            now_ms = self._clock.now_ms()
-            await self._requests.update(_NO_ORGANIZER, "all", lambda _: rules_version, now_ms, due_ms=now_ms)
-            self.work.wake()
-
-    async def _step(self, record: Record[int]) -> None:
-        throttle = self._create_throttle()
-
-        async def pause() -> None:
-            """Leave time for requests, and renew the lease."""
-            nonlocal record
-            await throttle()
-            if not was_claimed_within(record, limits.WORK_LEASE_S / 10, self._clock.now_ms()):
-                if (renewed := await self.work.claim(record)) is None:
-                    raise _LeaseLost
-                record = renewed
-
-        with suppress(_LeaseLost):
-            await self._repair(pause)
-            await self._requests.change(record, record.value, due_ms=_NEVER)
+        self.runner = UpdateRepair(
+            WorkKind.VAT_REPAIR, requests, self._repair, ports, retries, create_throttle
+        )
 
     async def _repair(self, pause: Throttle) -> None:
-        await self._queries.sync_reads()  # a former database primary may lack the newest facts
         heads = await self._queries.heads()
-        if any(head.rules_version == Fix.VAT_CORRECTIONS.since for head in heads):
-            return  # that partition requests the repair again
         survey = VatSurvey()
         async for fact in self._new_facts({head.partition: 0 for head in heads}, pause):
             survey.read(fact)

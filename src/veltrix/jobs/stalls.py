@@ -39,6 +39,7 @@ class WorkKind(StrEnum):
     CANCELLED_EVENT = "cancelled_event"
     VAT_CORRECTION = "vat_correction"
     VAT_REPAIR = "vat_repair"
+    POSTPONEMENT_REPAIR = "postponement_repair"
     INVOICE_DELETION = "invoice_deletion"
     INVITATION = "invitation"
     BOUNCES = "bounces"
@@ -63,6 +64,7 @@ DOCUMENT_KINDS: Final = {
     WorkKind.CANCELLED_EVENT: "event_settlement",
     WorkKind.VAT_CORRECTION: "vat_correction",
     WorkKind.VAT_REPAIR: "vat_repair",
+    WorkKind.POSTPONEMENT_REPAIR: "postponement_repair",
     WorkKind.INVOICE_DELETION: "invoice_key",
     WorkKind.INVITATION: "invitation-review",
     WorkKind.BOUNCES: "bounce_inbox",

@@ -63,6 +63,7 @@ class Label(IntFlag):
     """The total of an invoice is high enough to require the buyer's address."""
     MIXED_MONEY = auto()
     WITHHELD_INVOICE = auto()
+    LOST_ADDRESS = auto()
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.domain import limits
+from veltrix.schemas.access_codes import Key
 from veltrix.schemas.days import Local
 from veltrix.schemas.events import EventOut
 from veltrix.web.operations import QueryParam
@@ -24,6 +25,9 @@ class RescheduleBody(msgspec.Struct, forbid_unknown_fields=True):
     notify: bool = True
     change_note: Annotated[str, Meta(max_length=limits.CHANGE_NOTE_MAX_CHARS)] = ""
     open_sale_earlier: bool | msgspec.UnsetType = msgspec.UNSET
+    time_zone: Annotated[str, Meta(min_length=1, max_length=limits.TEXT_MAX_CHARS)] | msgspec.UnsetType = (
+        msgspec.UNSET
+    )
 
 
 class PostponeBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -32,6 +36,9 @@ class PostponeBody(msgspec.Struct, forbid_unknown_fields=True):
     full_refund: bool = True
     notify: bool = True
     change_note: Annotated[str, Meta(max_length=limits.CHANGE_NOTE_MAX_CHARS)] = ""
+    held_days: Annotated[list[Key], Meta(max_length=limits.EVENT_DAYS_MAX)] | msgspec.UnsetType = (
+        msgspec.UNSET
+    )
 
 
 class MovedTime(msgspec.Struct):
@@ -76,3 +83,4 @@ NEW_TIME_PARAMS: Final = (
     QueryParam("starts_at", "The new start, as local time. Default: the present one.", {"type": "string"}),
     QueryParam("ends_at", "The new end, as local time. Default: the length stays.", {"type": "string"}),
 )
+NEW_ZONE_PARAM: Final = QueryParam("time_zone", "The corrected time zone, if any.", {"type": "string"})

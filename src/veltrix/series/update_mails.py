@@ -18,6 +18,7 @@ from veltrix.domain.statement import statement_of
 from veltrix.formatting.event_changes import NO_CHANGE, ChangeText, change_text
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import EventCard, event_card, event_deadline
+from veltrix.formatting.refund_terms import offer_deadline
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
@@ -181,7 +182,7 @@ def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOc
     paid_by_other = False
     statement = statement_of(occurrence.view.event, occurrence.registration)
     if offer is not None and payment is not UNSET and statement.total_minor:
-        full_refund_until = event_deadline(offer.until_ms, spec, fmt)
+        full_refund_until = offer_deadline(offer, event_deadline(offer.until_ms, spec, fmt), fmt.language)
         paid_by_other = occurrence.is_guest or any(
             line.by_previous_holder and line.held_minor for line in statement.payments
         )

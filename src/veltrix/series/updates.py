@@ -228,6 +228,8 @@ class SeriesUpdates:
         membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
         previous_body = await self._body_of(series, event)
         rescheduling = change if isinstance(change, RescheduleBody) else None
+        if rescheduling and rescheduling.time_zone:
+            raise invalid_body(FieldFault("/reschedule/time_zone", "zone_of_one_date"))
         method, action = ("POST", "/reschedule") if rescheduling else ("PATCH", "")
         await self._requests.send(
             context, method, f"/v1/events/{event}{action}", change, dedup_key=dedup_key, series=membership

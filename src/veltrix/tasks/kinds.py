@@ -217,6 +217,7 @@ class TaskKind(StrEnum):
     PAUSED_DRAW = "paused_draw", TaskSpec(RESTORE_PAGE, urgent=True)
     STATEMENTS_DUE = "statements_due", TaskSpec("/payments/files", urgent=True, detail=_backup_time)
     INVOICES_LOST = "invoices_lost", TaskSpec("/console/finances", detail=_backup_time)
+    LOST_ADDRESSES = "lost_addresses", TaskSpec("/people")
     WITHHELD_INVOICES = "withheld_invoices", TaskSpec("/people?pending=withheld_invoice")
     UNCONFIRMED_REFUNDS = "unconfirmed_refunds", TaskSpec("/payments/refunds", urgent=True)
 

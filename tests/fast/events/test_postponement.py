@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import running_platform
+from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.rescheduling import (
     PRICED_EVENT,
     TRANSFER,
@@ -13,8 +13,10 @@ from tests.support.rescheduling import (
     move_clock_to_utc,
     open_event_client,
     schedule_message,
+    settle,
 )
 from tests.support.slots import programme_item
+from veltrix.domain.rules_versions import Fix
 
 POSTPONED = "Postponed, new date to follow"
 NEW_START = "2032-06-05T19:00"
@@ -127,3 +129,48 @@ async def test_code_does_not_expire_while_the_event_has_no_date():
         await move_clock_to_utc("2032-03-01T09:00")
         await event.call("POST", "/reschedule", starts_at=NEW_START)
         assert (await event.order(access_code="MEMBERS"))["status"] == "confirmed"
+
+
+@pytest.mark.parametrize("rules", [Fix.UNKNOWN_TIMES.since, Fix.POSTPONEMENT.since])
+async def test_slots_are_swapped_and_offered_to_the_waitlist_after_the_old_date(rules):
+    programme = [programme_item("visit", "19:00", "std", count=2)]
+    is_fixed = rules == Fix.UNKNOWN_TIMES.since
+    async with running_platform(rules_version=rules) as platform:
+        event = await open_event_client(
+            platform, programme=programme, waitlist={"size": 5, "promote_after_close": True}
+        )
+        ada, bob = [
+            await event.order(name, [{"category": "std", "slot": "visit/1"}]) for name in ("Ada", "Bob")
+        ]
+        await event.call("POST", "/postpone", notify=True)
+        await move_clock_to_utc("2031-10-20T09:00")
+        swap, headers = (
+            {"seat": 1, "category": "std", "slot": "visit/2"},
+            {"idempotency-key": new_idempotency_key()},
+        )
+        response = await platform.public.post(
+            f"/v1/registrations/{ada['link']}/move", json=swap, headers=headers
+        )
+        assert response.is_success == is_fixed, response.text
+        (await platform.organizer.post(f"/v1/registrations/{ada['id']}/cancel", json={})).raise_for_status()
+        assert (await event.read(bob))["status"] == ("confirmed" if is_fixed else "waitlisted")
+
+
+async def test_other_dates_of_a_booking_mark_the_old_date():
+    async with running_platform() as platform:
+        event = await open_event_client(platform)
+        body = {"event": event.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
+        series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
+        await settle()
+        dates = (await platform.organizer.get(f"/v1/series/{series}/dates")).json()["items"]
+        booking = {
+            "contact": {"name": "Ada", "email": "ada@example.org"},
+            "dates": [{"event": date["event"], "seats": [{"category": "std"}]} for date in dates],
+        }
+        response = await platform.public.post(
+            "/v1/bookings", json=booking, headers={"idempotency-key": new_idempotency_key()}
+        )
+        await event.call("POST", "/postpone", notify=True)
+        await settle()
+        page = await platform.public.get(f"/r/{response.json()['dates'][1]['link']}")
+        assert "19:00 (postponed)" in page.text.partition("Booked together")[2]

@@ -25,7 +25,9 @@ def played(name, seed):
 @pytest.mark.parametrize(
     ("name", "seed"),
     [
-        pytest.param(name, seed, marks=pytest.mark.extended if number else pytest.mark.quick)
+        pytest.param(
+            name, seed, marks=pytest.mark.extended if number or twin is not RESTART else pytest.mark.quick
+        )
         for name, twin in TWINS.items()
         for number, seed in enumerate(twin.seeds)
     ],

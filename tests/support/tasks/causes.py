@@ -16,6 +16,12 @@ from tests.support.draws import open_draw
 from tests.support.invitations import ADA, InvitingOrganizer
 from tests.support.invoices import lost_vat
 from tests.support.invoices.business import SELLER
+from tests.support.invoices.lost_addresses import (
+    COMPANY,
+    approve,
+    destroy_address,
+    postponed_with_application,
+)
 from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import TRANSFER_PAYMENT
@@ -160,6 +166,16 @@ async def repaired_vat(shop):
     await lost_vat.update(shop.platform)
     yield
     await shop.skip_days(limits.VAT_REPAIR_SHOWN_MS / limits.DAY_MS)
+
+
+async def lost_addresses(shop):
+    _, application = await postponed_with_application(shop.platform)
+    await destroy_address(shop.platform, application)
+    await lost_vat.update(shop.platform)
+    await approve(shop.platform, application)
+    yield
+    path = f"/v1/registrations/{application['id']}/invoices"
+    (await shop.platform.organizer.post(path, json={"buyer": COMPANY})).raise_for_status()
 
 
 async def wrong_invoices(shop):

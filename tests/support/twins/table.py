@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from tests.support.released.stored import ExpectedChange
+from tests.support.twins import dates
 from tests.support.twins.comparison import MISSING
 from tests.support.twins.installation import Installation
 from tests.support.twins.restart import Restarting
@@ -40,4 +41,12 @@ TWINS = {
             ),
         ),
     ),
+    "abandoned-date": Twin(
+        dates.PassedOldDate,
+        (2041, 2025, 2007, 2013),
+        dates.ABANDONED_DATE_MAY_DIFFER,
+        dates.DistantOldDate,
+        dates.without_cycle,
+    ),
+    "moved": Twin(dates.Moved, (2030, 2004, 2007), dates.MOVED_MAY_DIFFER, dates.NeverMoved),
 }

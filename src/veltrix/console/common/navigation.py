@@ -338,7 +338,12 @@ class Navigation:
             yield Link(self._text["nav"]["duplicate"], f"{base_path}/copy", icon="copy", dialog=True)
             sells_passes = event.categories[0].card
             if not (
-                event.series or event.days or event.draw or sells_passes or event.status in _FINISHED_STATUSES
+                event.series
+                or event.days
+                or event.draw
+                or event.undated
+                or sells_passes
+                or event.status in _FINISHED_STATUSES
             ):
                 yield Link(
                     self._text["series"]["repeat"], f"{base_path}/repeat", icon="calendar", dialog=True

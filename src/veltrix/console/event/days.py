@@ -205,8 +205,8 @@ def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
         date=date,
         hours=hours,
         badge=badge,
-        may_move=may_move,
-        may_cancel=not day.cancelled and len(_uncancelled_days(event)) > 1,
+        may_move=may_move and not event.postponed_at,
+        may_cancel=not (day.cancelled or event.postponed_at) and len(_uncancelled_days(event)) > 1,
     )
 
 

@@ -13,6 +13,8 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
+import msgspec
+
 from veltrix.console.common.forms import refund_step_fields, refund_steps
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.text_edits import edited_text
@@ -24,6 +26,7 @@ from veltrix.domain.events.event import SETTINGS
 from veltrix.domain.events.settings import Setting
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.formatting.time_parsing import typed_instant
+from veltrix.schemas.events import EventOut
 from veltrix.texts import LANGUAGES
 
 _EventJson = dict[str, Any]
@@ -67,7 +70,9 @@ def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> F
         "venue": default_text(event["venue"]),
         "join_url": event.get("join_url") or "",
         "time_zone": zone,
-        "begins": event["starts_at"][:16],
+        "begins": (
+            msgspec.convert(event, EventOut).resumes_at if event.get("held_days") else event["starts_at"]
+        )[:16],
         "ends": event["ends_at"][:16],
         **{
             f"language.{language}": _checkbox_value(language in (event["languages"] or organizer_languages))

@@ -10,11 +10,15 @@ from typing import Any
 from veltrix.console.common.confirmation import has_confirmed, unanswered_invitations
 from veltrix.console.common.events import read_event
 from veltrix.console.common.mail_forecast import mail_forecast
-from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
 from veltrix.console.common.whole_series import SeriesAsEventApi
 from veltrix.domain import limits
+from veltrix.domain.events.local_times import local_time
+from veltrix.domain.rules_versions import Fix
 from veltrix.ports.access import Scope
+from veltrix.schemas.days import DayOut
 from veltrix.schemas.events import EventOut
+from veltrix.schemas.registration_requests import parse_instant
 from veltrix.schemas.rescheduling import RescheduleImpact
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -26,17 +30,25 @@ class PostponePages:
 
     @console_page("GET", "/events/{event}/postpone", "askToPostpone", Scope.WRITE)
     async def question(self, visitor: Visitor) -> HttpResponse:
-        event = await read_event(visitor)
-        impact = await visitor.api.read(RescheduleImpact, f"/v1/events/{event.id}/postpone-impact")
-        return await _confirmation(visitor, event, {"key": visitor.new_key()}, impact)
+        return await _ask_to_postpone(visitor, {"key": visitor.new_key()})
 
     @console_form("/events/{event}/postpone", "postpone", Scope.WRITE)
     async def postpone(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         if not has_confirmed(fields):
             return visitor.redirect(f"/console/events/{visitor.event_id}/postpone")
         path = f"/v1/events/{visitor.event_id}/postpone"
-        await visitor.api.post(path, _announcement(fields), key=fields.get("key", ""))
+        body = _announcement(fields)
+        if "held_days" in fields:
+            body["held_days"] = [name.removeprefix("held.") for name in fields if name.startswith("held.")]
+        with on_problem(_ask_to_postpone, visitor, fields):
+            await visitor.api.post(path, body, key=fields.get("key", ""))
         return visitor.redirect(f"/console/events/{visitor.event_id}", "saved")
+
+
+async def _ask_to_postpone(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
+    event = await read_event(visitor)
+    impact = await visitor.api.read(RescheduleImpact, f"/v1/events/{event.id}/postpone-impact")
+    return await _confirmation(visitor, event, fields, impact, problem)
 
 
 def _series_and_source(visitor: Visitor, event: EventOut, fields: Fields) -> tuple[str | None, str]:
@@ -49,7 +61,8 @@ def _series_and_source(visitor: Visitor, event: EventOut, fields: Fields) -> tup
 def _new_times(event: EventOut, patch: dict[str, Any]) -> dict[str, Any]:
     """Return the new start and end. The end is None for a multi-day event, as the start determines it."""
     ends_at = None if event.days else patch.get("ends_at", event.ends_at)
-    return {"starts_at": patch.get("starts_at", event.starts_at), "ends_at": ends_at}
+    zone = {"time_zone": patch["time_zone"]} if "time_zone" in patch else {}
+    return {"starts_at": patch.get("starts_at", event.resumes_at), "ends_at": ends_at} | zone
 
 
 async def read_impact(
@@ -61,9 +74,10 @@ async def read_impact(
     upgrade.
     """
     resumes = event.postponed_at and "begins" in fields  # perhaps on the old date after all
-    if not (patch or resumes) or patch.keys() - {"starts_at", "ends_at"} or not all(patch.values()):
-        return None
     series, source = _series_and_source(visitor, event, fields)
+    movable = {"starts_at", "ends_at"} if series else {"starts_at", "ends_at", "time_zone"}
+    if not (patch or resumes) or patch.keys() - movable or not all(patch.values()):
+        return None
     path = f"/v1/series/{series}" if series else f"/v1/events/{source}"
     query = _new_times(event, patch) | ({"all_upcoming": "true"} if series == event.id else {})
     try:
@@ -92,7 +106,11 @@ async def ask_to_reschedule(
 
 
 async def _confirmation(
-    visitor: Visitor, event: EventOut, fields: Fields, impact: RescheduleImpact
+    visitor: Visitor,
+    event: EventOut,
+    fields: Fields,
+    impact: RescheduleImpact,
+    problem: Problem | None = None,
 ) -> HttpResponse:
     recipient_count = impact.people + await unanswered_invitations(visitor, event)
     words = visitor.text["questions"]
@@ -100,8 +118,10 @@ async def _confirmation(
     mail_notice = words["later_dates"]["mailed"] if series else words["mails"].format(count=recipient_count)
     return visitor.page(
         "reschedule.html",
+        problem,
         event=event,
         impact=impact,
+        begun_days=await _begun_days(visitor, impact.event),
         fields=fields,
         people=recipient_count,
         told=visitor.mail_notice(mail_notice),
@@ -109,6 +129,19 @@ async def _confirmation(
         forecast=await mail_forecast(visitor, event.time_zone, recipient_count, bulk=False),
         note_max_chars=limits.CHANGE_NOTE_MAX_CHARS,
     )
+
+
+async def _begun_days(visitor: Visitor, event: EventOut) -> list[tuple[DayOut, bool]]:
+    """Return the days that began before the postponement, each with whether it probably took place."""
+    if not (event.postponed_at and await visitor.console.has_rules(event.id, Fix.UNKNOWN_TIMES.since)):
+        return []
+    postponed_at = local_time(parse_instant(event.postponed_at) or 0, event.time_zone)
+    is_midway = postponed_at < event.ends_at  # otherwise, some day that is over has fallen out
+    return [
+        (day, day.key in (event.held_days or ()) or (is_midway and day.ends_at <= postponed_at))
+        for day in event.days
+        if not day.cancelled and day.starts_at <= postponed_at
+    ]
 
 
 async def reschedule(

@@ -113,6 +113,9 @@ class CloseEvent:
 class CancelEvent:
     """Cancel the event. This is a single fact, however many registrations there are."""
 
+    postponed_ms: int | UnsetType = UNSET
+    """For an event that earlier rules have cancelled: the time of the postponement that they forgot."""
+
 
 @dataclass(frozen=True, slots=True)
 class EndEvent:

@@ -184,6 +184,8 @@ class SettleAccount:
     """If set, the command instead takes this test payment out of the registration's account."""
     rates: tuple[tuple[int, Rates], ...] | UnsetType = UNSET
     """The rates at which the tickets were sold, by ticket number, if the charges have lost them."""
+    address_lost: bool | UnsetType = UNSET
+    """If set, the requested invoice waits for a new address."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -115,3 +115,8 @@ class FullRefund:
     before_ms: int = 0
     firm_until_ms: int | None = field(default=None, metadata=ADDED_LATER)
     """Set for an automatic offer, which an earlier start shortens, but not to before this time."""
+
+    @property
+    def earliest_end_ms(self) -> int:
+        """Until when the offer lasts, whenever the event starts."""
+        return self.until_ms if self.firm_until_ms is None else self.firm_until_ms

@@ -13,7 +13,7 @@ items whose numbers are in `spared`.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Set
+from collections.abc import Mapping, Set
 from copy import copy
 from dataclasses import replace
 from itertools import takewhile
@@ -65,9 +65,9 @@ def apply_return(event: Event, before: Registration, after: Registration, verdic
         )
     numbers = _waive_fees_for_cancelled_times(event, before, after, numbers).difference(verdict.unpromised)
     if verdict.by is not ReturnedBy.ORGANIZER:
-        _charge_cancellation_fees(event, before, after, numbers, verdict.percent)
-    elif verdict.percent and before.payment:
-        _promise_refunds(after, numbers, verdict.percent)
+        _charge_cancellation_fees(event, before, after, numbers, verdict.percents)
+    elif before.payment:
+        _promise_refunds(after, numbers, verdict.percents)
     return numbers
 
 
@@ -92,12 +92,13 @@ def _waive_fees_for_cancelled_times(
 
 
 def _charge_cancellation_fees(
-    event: Event, before: Registration, after: Registration, numbers: Set[int], percent: int | None
+    event: Event, before: Registration, after: Registration, numbers: Set[int], percents: Mapping[int, int]
 ) -> None:
     """Charge the fees of the refund terms for tickets that their holder cancels. Without terms, the organizer
     decides later. The other tickets may lose a quantity discount."""
     before = reprice_after_return(event, before, after, numbers)
-    if percent is None or after.payment is UNSET:
+    numbers = numbers & percents.keys()
+    if not numbers or after.payment is UNSET:
         return
     cancelled = [ticket for ticket in before.seats if ticket.number in numbers and ticket.price_minor]
     # First find out how much would be refunded without fees. The fees can take at most that amount.
@@ -106,17 +107,18 @@ def _charge_cancellation_fees(
     fees = {}
     for ticket in cancelled:
         if is_confirmed_ticket(before, ticket):
-            fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percent)
+            fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percents[ticket.number])
             fees[ticket.number] = min(available_minor, fee_minor)
             available_minor -= fees[ticket.number]
     set_fees(after, fees)
 
 
-def _promise_refunds(after: Registration, numbers: Set[int], percent: int) -> None:
+def _promise_refunds(after: Registration, numbers: Set[int], percents: Mapping[int, int]) -> None:
     """Promise the refund of the terms for tickets that the organizer cancels, who decides about the rest."""
     tickets = list(after.seats)
     for index, ticket in enumerate(tickets):
-        if ticket.number in numbers and is_undecided(after, ticket):
+        percent = percents.get(ticket.number)
+        if percent and ticket.number in numbers and is_undecided(after, ticket):
             promised_minor = ticket_refund_minor(ticket, percent)
             is_full_refund = promised_minor == ticket.price_minor
             tickets[index] = (
@@ -141,8 +143,8 @@ def charge_downgrade_fee(
     if difference_minor <= 0 or not is_confirmed_ticket(before, old_ticket):
         return
     percent = (
-        cancellation_refund_percent(event.spec, before, now_ms)
-        if may_return(event.spec, before, now_ms)
+        cancellation_refund_percent(event.spec, before, now_ms, old_ticket)
+        if may_return(event.spec, before, now_ms, old_ticket)
         else 0
     )
     if (
@@ -251,6 +253,8 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
     spec = event.spec
     fees = dict[int, int]()
     earlier_days = list(takewhile(lambda day: day.key != key, spec.days))
+    if all(day.key != key for day in spec.held_days()):
+        earlier_days += spec.held_days()  # a day may have been held after one that fell out
     refunded_days = [day for day in spec.days if day.refund or day not in earlier_days]
     used_numbers = {
         ticket.number
@@ -264,9 +268,9 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
         if item.addon and (entry := slot_entry(spec, item)) and entry.day in refunded_keys
         if not is_attended(spec, after, item)
     }
-    percent = cancellation_refund_percent(spec, after, event.changed_ms) or 0
     for ticket in after.seats:
         if ticket.price_minor and is_charged(after, ticket) and ticket.number not in spared:
+            percent = cancellation_refund_percent(spec, after, event.changed_ms, ticket) or 0
             is_used = (
                 is_confirmed_ticket(after, ticket)
                 and (ticket.addon.ticket if ticket.addon else ticket.number) in used_numbers

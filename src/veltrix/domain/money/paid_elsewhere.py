@@ -38,11 +38,10 @@ def mark_refunded_elsewhere(event: Event, after: Registration) -> None:
 
 def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int], now_ms: int) -> None:
     """Settle the fees for the tickets with these `numbers`, which their holder cancels. Modifies `after`."""
-    if (percent := cancellation_refund_percent(spec, after, now_ms)) is None:
-        return
     tickets = list(after.seats)
     for index, ticket in enumerate(tickets):
-        if ticket.number in numbers and _was_paid(ticket):
+        percent = cancellation_refund_percent(spec, after, now_ms, ticket)
+        if percent is not None and ticket.number in numbers and _was_paid(ticket):
             value_minor = ticket.covered_minor - _refunded_days_minor(spec, after, ticket)
             tickets[index] = _add_settled_amount(
                 ticket, value_minor - refund_minor(value_minor, percent, ticket.currency)

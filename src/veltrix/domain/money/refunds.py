@@ -4,6 +4,9 @@ Refund terms are a list of steps (`PromisedRefund`), such as 100% until 1 May an
 copied to `registration.payment.promised` at the purchase. If the organizer changes the terms later, the buyer
 gets whichever is better. If there were none at the purchase, `promised` is `UNSET` and the organizer decides
 case by case. To "return" a ticket means that its holder cancels it.
+
+A move of the event revives no lapsed refund. A ticket that gets its place after the move has lost nothing,
+and so has `terms` of its own. Functions that are given no ticket answer for the order's oldest one.
 """
 
 from __future__ import annotations
@@ -12,14 +15,16 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.terms import RefundCutoff
 from veltrix.domain.events.times import UnknownTime
 from veltrix.domain.money.currencies import MINOR_DIGITS
+from veltrix.domain.orders.payment import GrantedTerms
 from veltrix.domain.orders.registration import (
+    SEATED,
     PromisedRefund,
     Registration,
     Ticket,
@@ -66,23 +71,47 @@ def current_refund_terms(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRef
     return tuple(PromisedRefund(step.until_ms - lead_ms, step.percent) for step in promised)
 
 
-def _current_terms_for(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
-    """Return the current terms, without the steps that had lapsed for this order before a postponement."""
+def grant_terms(spec: EventSpec, before: Registration | None, after: Registration, now_ms: int) -> None:
+    """Give the published terms to the tickets that have just got their place in `after`."""
+    if not after.payment or after.status not in SEATED:
+        return
+    has_start = isinstance(spec.starts_ms(), int)
+    if before is None and (has_start or after.payment.bought_ms):
+        return  # a new order has the published terms, and a transferred ticket keeps its rights
+    if published := current_refund_terms(spec, after.payment.lead_ms or 0):
+        terms = GrantedTerms(now_ms, published if has_start else ())
+        earlier = before.seats if before and before.status in SEATED else ()
+        placed = {ticket.number for ticket in earlier if ticket.has_place}
+        after.seats = tuple(
+            replace(ticket, terms=terms) if ticket.has_place and ticket.number not in placed else ticket
+            for ticket in after.seats
+        )
+
+
+def _own_terms(registration: Registration, ticket: Ticket | None) -> GrantedTerms | UnsetType:
+    tickets = [ticket] if ticket else [item for item in registration.seats if item.has_place]
+    return min((item.terms for item in tickets), key=lambda terms: terms.at_ms if terms else 0, default=UNSET)
+
+
+def _current_terms_for(
+    spec: EventSpec, registration: Registration, since_ms: int
+) -> tuple[PromisedRefund, ...]:
+    """Return the current terms, without the steps that had lapsed at a move since this time."""
     steps = current_refund_terms(spec, (registration.payment and registration.payment.lead_ms) or 0)
     for cutoff in spec.refund_cutoffs:
-        if bought_ms(registration) <= cutoff.at_ms:
+        if since_ms <= cutoff.at_ms:
             steps = tuple(step for step in steps if spec.planned_start_ms() - step.until_ms < cutoff.left_ms)
     return steps
 
 
-def with_refund_cutoff(before: EventSpec, after: EventSpec, now_ms: int) -> EventSpec:
-    """Return the changed settings with a further cutoff, if the change could restore a lapsed refund."""
+def with_refund_cutoff(before: EventSpec, after: EventSpec, now_ms: int, moved_ms: int) -> EventSpec:
+    """Add a cutoff for the purchases until `moved_ms`, if the change could restore a lapsed refund."""
     left_ms, new_left_ms = (
         spec.planned_start_ms() - spec.schedule_time_ms(now_ms) for spec in (before, after)
     )
     if new_left_ms <= left_ms or not current_refund_terms(before):
         return after
-    cutoffs = (*before.refund_cutoffs, RefundCutoff(now_ms, left_ms))
+    cutoffs = (*before.refund_cutoffs, RefundCutoff(moved_ms, left_ms))
     return replace(after, refund_cutoffs=cutoffs[-limits.REFUND_CUTOFFS_MAX :])
 
 
@@ -108,12 +137,17 @@ def cap_refund_deadlines(promised: Sequence[PromisedRefund], last_ms: int) -> tu
     return tuple(steps)
 
 
-def best_refund_terms(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
+def best_refund_terms(
+    spec: EventSpec, registration: Registration, ticket: Ticket | None = None
+) -> tuple[PromisedRefund, ...]:
     """Return the best combination of the terms at purchase and the current terms, earliest deadline first."""
     purchase_terms = UNSET if registration.payment is UNSET else registration.payment.promised
+    if own := _own_terms(registration, ticket):
+        purchase_terms = (*(purchase_terms or ()), *own.promised)
+    current_terms = _current_terms_for(spec, registration, own.at_ms if own else bought_ms(registration))
     if purchase_terms is UNSET:  # the organizer decides, unless the current terms give a full refund
-        return tuple(step for step in _current_terms_for(spec, registration) if step.percent == _FULL_PERCENT)
-    return best_steps((*purchase_terms, *_current_terms_for(spec, registration)))
+        return tuple(step for step in current_terms if step.percent == _FULL_PERCENT)
+    return best_steps((*purchase_terms, *current_terms))
 
 
 def usable_terms(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
@@ -140,18 +174,22 @@ def refund_percent_at(promised: tuple[PromisedRefund, ...], now_ms: int) -> int:
     return max((step.percent for step in promised if now_ms < step.until_ms), default=0)
 
 
-def cancellation_refund_percent(spec: EventSpec, registration: Registration, now_ms: int) -> int | None:
+def cancellation_refund_percent(
+    spec: EventSpec, registration: Registration, now_ms: int, ticket: Ticket | None = None
+) -> int | None:
     """Return the percentage refunded for a cancellation now, or None if the organizer decides.
 
     The organizer decides if there were no terms at the purchase and the current terms give no full refund.
     """
     if has_full_refund_offer(spec, registration, now_ms):
         return _FULL_PERCENT
+    own = _own_terms(registration, ticket)
     now_ms = min(now_ms, spec.undated_since_ms or now_ms)
-    current_percent = refund_percent_at(_current_terms_for(spec, registration), now_ms)
-    if registration.payment is UNSET or registration.payment.promised is UNSET:
-        return _FULL_PERCENT if current_percent == _FULL_PERCENT else None
-    return max(current_percent, refund_percent_at(registration.payment.promised, now_ms))
+    if own and own.at_ms > now_ms and isinstance(spec.starts_ms(), UnknownTime):
+        now_ms = 0  # the ticket has never had a date, so none of its deadlines has passed
+    percent = refund_percent_at(best_refund_terms(spec, registration, ticket), now_ms)
+    has_terms = own or (registration.payment and registration.payment.promised is not UNSET)
+    return percent if percent or has_terms else None
 
 
 def has_full_refund_offer(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
@@ -166,9 +204,11 @@ def bought_ms(registration: Registration) -> int:
     return registration.decided_ms if original_purchase_ms is UNSET else original_purchase_ms
 
 
-def may_return(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
+def may_return(
+    spec: EventSpec, registration: Registration, now_ms: int, ticket: Ticket | None = None
+) -> bool:
     """Whether the holder may cancel confirmed tickets: the event allows it, or a refund was promised."""
-    return spec.may_return(now_ms) or bool(cancellation_refund_percent(spec, registration, now_ms))
+    return spec.may_return(now_ms) or bool(cancellation_refund_percent(spec, registration, now_ms, ticket))
 
 
 def refund_minor(price_minor: int, percent: int, currency: str) -> int:

@@ -7,7 +7,7 @@ version of the business rules.
 
 from __future__ import annotations
 
-from collections.abc import Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 from enum import Enum, auto
 
@@ -39,10 +39,10 @@ class ReturnVerdict:
     by: ReturnedBy
     items: Sequence[Ticket]
     """The tickets, add-ons and donations that end."""
-    percent: int | None
-    """The promised part of their prices; None if the organizer decides."""
+    percents: Mapping[int, int]
+    """The promised part of each price, by number. The organizer decides about the other items."""
     unpromised: Set[int]
-    """The numbers of the items about which the organizer decides, whatever `percent` is."""
+    """The numbers of the items about which the organizer decides, whatever `percents` says."""
     refusal: tuple[Refusal, str] | None
     """The reason, with a detail for engineers."""
 
@@ -75,16 +75,20 @@ def judge_return(
         items = [item for item in items if item.number not in of_others]
         if ticket and ticket.number in of_others:
             refusal = refusal or (Refusal.UNKNOWN_SEAT, f"ticket {ticket.number} was passed on")
-    percent = cancellation_refund_percent(spec, order, now_ms)
+    percents = {
+        item.number: percent
+        for item in items
+        if (percent := cancellation_refund_percent(spec, order, now_ms, item)) is not None
+    }
     # A pass's holder can only withdraw from the contract, which charges the used visits.
     pass_keys = {ticket_type.key for ticket_type in spec.categories if ticket_type.card}
     if any(item.category in pass_keys for item in order.active_tickets()):
         if by is ReturnedBy.ORGANIZER:
-            percent = None
+            percents = {}
         elif by is not ReturnedBy.BOX_OFFICE and items and order.status is RegistrationStatus.CONFIRMED:
             refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
     unpromised = _unpromised(spec, order, ticket, by, rules) & {item.number for item in items}
-    return ReturnVerdict(by, items, percent, unpromised, refusal)
+    return ReturnVerdict(by, items, percents, unpromised, refusal)
 
 
 def _refusal(
@@ -93,7 +97,7 @@ def _refusal(
     if by is ReturnedBy.ORGANIZER or (by is ReturnedBy.BOX_OFFICE and rules < Fix.UNIFORM_RETURNS.since):
         return None
     has_deadline = by is not ReturnedBy.BOX_OFFICE and any(is_confirmed_ticket(order, item) for item in items)
-    if has_deadline and not may_return(spec, order, now_ms):
+    if has_deadline and not all(may_return(spec, order, now_ms, item) for item in items if item.has_place):
         return Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event"
     if any(item.checked_in_ms is not None for item in items):
         reason = Refusal.ALREADY_CHECKED_IN if by is ReturnedBy.BOX_OFFICE else Refusal.SEAT_CHECKED_IN

@@ -15,7 +15,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain.events.event import Day
 from veltrix.domain.events.programme import ticket_kind_key
 from veltrix.domain.orders.holder_versions import HolderSkips, version_before
-from veltrix.domain.orders.payment import Arranged, Arrangement, GroupPrice, LateJoin, Money
+from veltrix.domain.orders.payment import Arranged, Arrangement, GrantedTerms, GroupPrice, LateJoin, Money
 
 
 @dataclass(slots=True)
@@ -131,6 +131,8 @@ class Ticket:
     """For an additional member of a group ticket, the number of the group's first ticket."""
     donation: bool | UnsetType = UNSET
     """Set if the ticket type is a donation and admits nobody."""
+    terms: GrantedTerms | UnsetType = UNSET
+    """Its own refund rights, in addition to those of its order."""
 
     @property
     def admits(self) -> bool:

@@ -103,6 +103,14 @@ class PromisedRefund:
 
 
 @dataclass(frozen=True, slots=True)
+class GrantedTerms:
+    """The published refund terms when a ticket got its place, at log time `at_ms`, in a moved event."""
+
+    at_ms: int
+    promised: tuple[PromisedRefund, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class MovedTerms:
     """The fields of an order's `Payment` that are kept when it is rebooked to another date."""
 

@@ -180,6 +180,8 @@ class Invoice:
     """The dates of the cancelled days whose share was taken off its prices."""
     separate: bool | UnsetType = UNSET
     """Whether other invoices of the order stay valid beside this document."""
+    undated: bool | UnsetType = UNSET
+    """Whether the event was postponed, so that `starts` and `ends` are abandoned."""
 
     @property
     def is_test_mode(self) -> bool:
@@ -216,6 +218,8 @@ class InvoiceWish:
     together: bool | UnsetType = UNSET
     withheld: bool | UnsetType = UNSET
     """A restore may have lost the invoice, so it is issued only on a new request."""
+    address_lost: bool | UnsetType = UNSET
+    """The invoice is `withheld` for another reason: the key of `box` was destroyed too early."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,7 @@ from veltrix.domain.money.invoicing import InvoiceCharges, part_prices, spans_ot
 from veltrix.domain.money.orders import order_of_holder
 from veltrix.domain.money.vat import type_as_sold
 from veltrix.domain.naming import ticket_title
-from veltrix.domain.orders.registration import Invoice, InvoiceLine, Registration
+from veltrix.domain.orders.registration import SEATED, Invoice, InvoiceLine, Registration
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, order_of_invoice
 from veltrix.domain.slots.timetable import Slot, find_slot
 
@@ -38,6 +38,12 @@ def invoiced_orders(registration: Registration) -> list[str]:
     """Return the ids of the orders whose documents are stored in this registration."""
     orders = [order_of_invoice(registration, invoice) for invoice in registration.invoices or ()]
     return list(dict.fromkeys(orders))
+
+
+def awaits_invoice_address(registration: Registration) -> bool:
+    """Whether an order with tickets gets its requested invoice only after the address is entered again."""
+    request = registration.invoice_wish
+    return bool(request and request.address_lost) and registration.status in SEATED
 
 
 def order_awaiting_invoice(registration: Registration) -> str | None:

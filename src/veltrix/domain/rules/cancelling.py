@@ -161,7 +161,9 @@ def _apply_course_fee(
     """Replace the fees of the confirmed tickets with this date's share of the course's fee."""
     # The share includes a fee for each donation, even if the organizer has yet to decide about it.
     spared = [item for item in before.donations() if item.number in verdict.unpromised]
-    fee_minor -= sum(item.price_minor - ticket_refund_minor(item, verdict.percent or 0) for item in spared)
+    fee_minor -= sum(
+        item.price_minor - ticket_refund_minor(item, verdict.percents.get(item.number, 0)) for item in spared
+    )
     charged_tickets = with_fee(before, max(0, fee_minor), spared, charge_now=context.by_registrant)
     # `with_fee` returns the same object for a ticket that it leaves alone. Such tickets stay as in `after`.
     after.seats = tuple(

@@ -29,22 +29,29 @@ from veltrix.domain.commands import (
     RestoreVat,
 )
 from veltrix.domain.draws.model import Draw, DrawPhase
-from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventStatus, FullRefund, TicketType
+from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventStatus, TicketType
 from veltrix.domain.events.times import Abandonment
 from veltrix.domain.facts import (
     DRAW_TIME_CHANGED,
     MOVED_SLOT_ROW_PREFIX,
     OPEN_APPLICATIONS,
+    POSTPONEMENT_RESTORED,
     SILENT_CHANGE,
     VAT_RESTORED,
     FactKind,
 )
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.mail.announcements import announced_changes, previous_times
+from veltrix.domain.money.refund_offers import with_full_refund, with_offer_until_start
 from veltrix.domain.money.refunds import with_refund_cutoff
 from veltrix.domain.money.vat import history_after
 from veltrix.domain.outcomes import Refusal, StepResult
-from veltrix.domain.rescheduling import has_just_ended, total_shift_minutes, with_slots_shifted
+from veltrix.domain.rescheduling import (
+    has_just_ended,
+    total_shift_minutes,
+    with_held_days,
+    with_slots_shifted,
+)
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
@@ -265,7 +272,9 @@ def _with_announced_spec(
         spec = extended_to_last_slot(spec)
         announcements = event.changes if spec == event.spec and note is UNSET else announcements
     if context.has(Fix.REFUNDS_STAY_LAPSED) and has_registrations(context):
-        spec = with_refund_cutoff(event.spec, spec, context.now_ms)
+        postponed_ms = event.spec.postponed_ms if context.has(Fix.TICKET_REFUND_RIGHTS) else None
+        spec = with_refund_cutoff(event.spec, spec, context.now_ms, postponed_ms or context.now_ms)
+    spec = with_offer_until_start(spec)
     return next_event_version(context, spec=spec, changes=announcements, moves=history)
 
 
@@ -308,7 +317,7 @@ def close_event(context: Context, body: CloseEvent) -> StepResult:
 def cancel_event(context: Context, body: CancelEvent) -> StepResult:
     """Cancel the event with a single fact. The notices to all attendees follow from it."""
     if context.event.status is EventStatus.CANCELLED:
-        return accepted()
+        return _restore_postponement(context, body.postponed_ms) if body.postponed_ms else accepted()
     may_cancel_ended = context.has(Fix.RESCHEDULING) and _has_just_ended(context)
     if not may_cancel_ended and (refusal := finished_refusal(context.event)):
         return refusal
@@ -317,6 +326,21 @@ def cancel_event(context: Context, body: CancelEvent) -> StepResult:
         spec = replace(spec, abandoned=Abandonment(postponed_ms, context.now_ms))
     after = next_event_version(context, spec=spec, status=EventStatus.CANCELLED)
     return accepted(context.event_fact(FactKind.EVENT_CANCELLED, after))
+
+
+def _restore_postponement(context: Context, postponed_ms: int) -> StepResult:
+    """Record the postponement that earlier rules forgot at the cancellation, whose time is `changed_ms`.
+
+    If a course was under way, the days that were over by then still count as held.
+    """
+    event, spec = context.event, context.event.spec
+    if spec.abandoned:
+        return accepted()
+    if coming := spec.coming_days(postponed_ms):
+        spec = with_held_days(spec, {day.key for day in spec.scheduled_days() if day not in coming})
+    spec = replace(spec, abandoned=Abandonment(postponed_ms, event.changed_ms))
+    after = replace(event, spec=spec, version=event.version + 1)
+    return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=POSTPONEMENT_RESTORED))
 
 
 def end_event(context: Context, body: EndEvent) -> StepResult:
@@ -408,7 +432,7 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
         and spec.planned_start_ms() != event.spec.planned_start_ms()
         and has_registrations(context)
     ):
-        spec = with_full_refund(spec, context.now_ms)
+        spec = with_full_refund(spec, context.now_ms, follows_start=context.has(Fix.OFFER_ENDS_AT_START))
     # Time slots move with their day, unless that would cause validation errors.
     if context.has(Fix.RESCHEDULING) and not check_spec(shifted_spec := with_slots_shifted(event.spec, spec)):
         spec = shifted_spec
@@ -467,20 +491,6 @@ def _cancelled_day(day: Day, body: CancelDay, refund: DayRefund) -> Day | Fault:
     if day.cancelled:
         return day if body.refund == (day.refund is not None) else Fault("refund", "day_refund_decided")
     return replace(day, cancelled=True, refund=refund if body.refund else None)
-
-
-def full_refund_until_ms(spec: EventSpec, now_ms: int) -> int:
-    until_ms = now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS
-    return until_ms if spec.postponed_ms else min(until_ms, spec.planned_start_ms())
-
-
-def with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
-    """Offer buyers a full refund because the start has changed. An existing offer is never shortened."""
-    until_ms = full_refund_until_ms(spec, now_ms)
-    if until_ms <= now_ms:
-        return spec
-    previous_until_ms = 0 if spec.full_refund is None else spec.full_refund.until_ms
-    return replace(spec, full_refund=FullRefund(until_ms=max(until_ms, previous_until_ms), before_ms=now_ms))
 
 
 def has_registrations(context: Context) -> bool:

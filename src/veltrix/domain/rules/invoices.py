@@ -78,7 +78,7 @@ class _Draft:
     prefix: str
     """The prefix of the invoice number."""
     language: str
-    names_slots: bool
+    rules: int
     recipient: EncryptedPayload | UnsetType = UNSET
     """The encrypted invoice recipient. If unset, the recipient of the previous document is used."""
     other_charges: InvoiceCharges = InvoiceCharges()  # noqa: RUF009 - it is immutable
@@ -116,7 +116,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
         order=body.order or "",
         prefix=body.prefix,
         language=body.language,
-        names_slots=context.has(Fix.INVOICES_NAME_SLOTS),
+        rules=context.state.rules_version,
         recipient=body.box,
         other_charges=other_charges,
         due_ms=due_ms,
@@ -196,7 +196,6 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
     if stored is not None and len(stored.invoices or ()) > len(after.invoices or ()):
         after.invoices = stored.invoices  # an earlier fact of this decision issued them
         after.invoice_wish = stored.invoice_wish
-    names_slots = rules_version >= Fix.INVOICES_NAME_SLOTS.since
     for order in invoiced_orders(after):
         if has_shared_invoice(after, order):
             continue
@@ -210,7 +209,7 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
         shows_reversed_payment = fact.reason == PAYMENT_REVERSED and any(
             is_wrongly_marked_paid(invoice, charged.paid_for(invoice, invoices)) for invoice in invoices
         )
-        draft = _Draft(order, last_document.prefix, last_document.language, names_slots)
+        draft = _Draft(order, last_document.prefix, last_document.language, rules_version)
         is_sale_undone = (fact.reason == PAYMENT_REVERSED or not invoices or after.is_test) and not total_of(
             charged.lines
         )
@@ -220,7 +219,7 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
                 _add_credit_note(event, after, now_ms, draft, invoice)
         elif is_outdated or shows_reversed_payment:
             _correct(event, after, now_ms, draft)
-    _issue_requested(event, after, now_ms, names_slots=names_slots)
+    _issue_requested(event, after, now_ms, rules_version)
 
 
 def is_billable(registration: Registration) -> bool:
@@ -233,7 +232,7 @@ def is_billable(registration: Registration) -> bool:
     return registration.status is RegistrationStatus.CONFIRMED
 
 
-def _issue_requested(event: EventState, after: Registration, now_ms: int, *, names_slots: bool) -> None:
+def _issue_requested(event: EventState, after: Registration, now_ms: int, rules: int) -> None:
     """Issue the invoice requested at registration, if all of the order's tickets are in `after`."""
     request = after.invoice_wish
     order = order_awaiting_invoice(after)
@@ -244,9 +243,7 @@ def _issue_requested(event: EventState, after: Registration, now_ms: int, *, nam
     lines, paid_minor, _ = charged_to(order, event.event, after, request.language)
     # A buyer who asked for a receipt gets it only once everything is paid.
     if total_of(lines) and not (request.receipt and paid_minor < total_of(lines)):
-        _issue(
-            event, after, now_ms, _Draft(order, request.prefix, request.language, names_slots, request.box)
-        )
+        _issue(event, after, now_ms, _Draft(order, request.prefix, request.language, rules, request.box))
 
 
 def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
@@ -283,7 +280,9 @@ def _add_invoice(
     spec = event.event.spec
     order = draft.order
     earlier_documents = invoices_of(after, order)
-    charged = charged_to(order, event.event, after, draft.language, names_slots=draft.names_slots)
+    charged = charged_to(
+        order, event.event, after, draft.language, names_slots=draft.rules >= Fix.INVOICES_NAME_SLOTS.since
+    )
     charged = charged.without(other_tickets)
     other_charges = draft.other_charges.without(other_tickets)
     lines, starts, ends = _with_service_days(
@@ -319,6 +318,7 @@ def _add_invoice(
         range=_number_range(event),
         refunded_dates=tuple(day.starts_local[:10] for day in refunded_days(spec, after)) or UNSET,
         separate=bool(other_tickets and open_invoices(after, order)) or UNSET,
+        undated=(not spec.has_date() and draft.rules >= Fix.UNKNOWN_TIMES.since) or UNSET,
     )
     after.invoices = (*(after.invoices or ()), invoice)
     if order == order_awaiting_invoice(after):
@@ -427,7 +427,7 @@ def _due_ms(spec: EventSpec, registration: Registration, now_ms: int) -> int | N
     if registration.payment is UNSET or registration.payment.method is PaymentMethod.AT_DOOR:
         return None
     transfer = None if spec.payment is None else spec.payment.transfer
-    starts_ms = known_or(spec.starts_ms(), now_ms + limits.POSTPONED_HOLD_MS)
+    starts_ms = known_or(spec.remainder().starts_ms(), now_ms + limits.POSTPONED_HOLD_MS)
     return max(now_ms, starts_ms) if transfer is None else transfer.due_ms(now_ms, starts_ms)
 
 

@@ -267,7 +267,9 @@ def settle_account(context: Context, body: SettleAccount) -> StepResult:
     if after.account and context.has(Fix.VAT_CORRECTIONS):
         after.account = with_corrected_rates(context.event, after.account)
     settle(context.event, after)
-    if after.account == old_account:
+    if after.invoice_wish and body.address_lost:
+        after.invoice_wish = replace(after.invoice_wish, withheld=True, address_lost=True)
+    if (after.account, after.invoice_wish) == (old_account, registration.invoice_wish):
         return accepted()
     reason = TEST_PAYMENT if body.test_payment else ACCOUNT_SETTLED
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))

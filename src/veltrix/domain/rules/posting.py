@@ -17,6 +17,7 @@ from veltrix.domain.accounts.account import Account
 from veltrix.domain.accounts.journal import charges_between, entries_between
 from veltrix.domain.facts import SEATS_CHANGED, Fact
 from veltrix.domain.money.allocation import settle
+from veltrix.domain.money.refunds import grant_terms
 from veltrix.domain.money.vat import with_corrected_rates
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import account_of, open_account
@@ -48,6 +49,10 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
         )
     spec = event.event.spec
     before = event.registrations.get(after.id)
+    if (
+        spec.refund_cutoffs or event.event.moves.rescheduled_ms
+    ) and version >= Fix.TICKET_REFUND_RIGHTS.since:
+        grant_terms(spec, before, after, now_ms)
     # `occupancy` exists only for an event with a seating plan.
     if event.occupancy is not None:
         if fact.reason != SEATS_CHANGED:

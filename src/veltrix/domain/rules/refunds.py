@@ -18,6 +18,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from functools import partial
 
 from msgspec import UNSET
 from msgspec.structs import replace as replace_fields
@@ -572,13 +573,13 @@ def _retain_rest_of_prices(context: Context, after: Registration, refunded: Coll
     promise €40, the €20 stay undecided instead: the highest allowed fee, €10, would refund more than the
     organizer asked for. `refunded` holds ticket numbers.
     """
-    promised_percent = cancellation_refund_percent(context.event.spec, after, context.now_ms) or 0
+    promised_percent = partial(cancellation_refund_percent, context.event.spec, after, context.now_ms)
     is_exact, paid_by_ticket = context.has(Fix.EXACT_PARTIAL_REFUND), _paid_prices(after)
     donations = spared_donations(after, context.state.rules_version)
     numbers = {*refunded, *_paid_by_same_payers(after, refunded) - donations} if is_exact else refunded
     max_fees = {
         ticket.number: ticket.price_minor
-        - refund_minor(ticket.price_minor, promised_percent, ticket.currency)
+        - refund_minor(ticket.price_minor, promised_percent(ticket) or 0, ticket.currency)
         for ticket in after.seats
         if ticket.number in numbers and is_charged(after, ticket)
     }

@@ -39,7 +39,7 @@ from veltrix.formatting.ical import calendar_slots
 from veltrix.formatting.locales import regional
 from veltrix.formatting.mail_cards import days_card, event_card, event_deadline, event_moment
 from veltrix.formatting.mail_environment import mail_wording
-from veltrix.formatting.refund_terms import refund_terms_for
+from veltrix.formatting.refund_terms import offer_deadline, refund_terms_for
 from veltrix.formatting.slot_labels import slots_label, ticket_kind_label
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
@@ -473,7 +473,7 @@ class PreparedTemplate:
             return refund_terms_for(spec, registration, now_ms, self.language)
         if offer is None:
             return ""
-        deadline = event_deadline(offer.until_ms, spec, self._fmt)
+        deadline = offer_deadline(offer, event_deadline(offer.until_ms, spec, self._fmt), self.language)
         key = "shared/full_refund_unused" if registration.checked_in() else "shared/full_refund"
         terms = mail_wording(self.language, key, {"deadline": deadline})
         # Refunds go to whoever paid. `others_minor` is the amount that other people paid for the order.

@@ -461,7 +461,14 @@ def _used_tickets_news(data: NoticeData) -> str:
     if event.moves.revalidated_ms > (data.fact.event_after or event).changed_ms:
         return "valid_again"
     has_new_start = "starts_local" in (data.fact.reason or "").split(",")
-    return "stay_used" if has_new_start and used_items(data.registration) else ""
+    if not (has_new_start and used_items(data.registration)):
+        return ""
+    has_unused_day = any(
+        entry.period in event.spec.scheduled_days() and not ticket.is_checked_in(entry.period)
+        for ticket in data.registration.tickets()
+        for entry in party_schedule(event.spec, data.registration, [ticket.number])
+    )
+    return "days_stay_used" if has_unused_day else "stay_used"
 
 
 def _with_documents(variant: Variant, data: NoticeData, files: Sequence[Attachment]) -> Variant:

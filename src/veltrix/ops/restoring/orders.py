@@ -62,7 +62,7 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
                 # Hold the unsent mails about all changes so far; `next_seq - 1` numbers the latest change.
                 await stores.notices.hold(head.partition, head.next_seq - 1)
                 report.unplanned += 1  # counts the changes whose mails will be held once they are created
-        if order.invoice_wish and order.invoice_wish.withheld:
+        if order.invoice_wish and order.invoice_wish.withheld and not order.invoice_wish.address_lost:
             text = "the invoice may be lost, so none was issued"
             report.open_items.append(_item("held_invoice", event, order, text, _WITHHELD_INVOICE_REMEDY))
         if event.spec.form.file_keys:  # the order form asks for uploads

@@ -43,7 +43,7 @@ def first_earlier_opening_ms(announced: EventSpec, earlier: EventSpec) -> int | 
 
 
 def _times(spec: EventSpec, language: str) -> Iterator[tuple[str, str, int | None]]:
-    for day in spec.scheduled_days():
+    for day in spec.remainder().scheduled_days():
         yield "day", "", day.planned_start_ms(spec.time_zone)
     for item in spec.programme:
         yield (

@@ -26,6 +26,7 @@ from veltrix.domain.commands import ChangeEvent, FollowEvent, Rescheduling
 from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus, Moves
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.money.refund_offers import with_offer_until_start, with_requested_offer
 from veltrix.domain.notices import all_addressees
 from veltrix.domain.orders.registration import ACTIVE, SEATED, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
@@ -36,13 +37,13 @@ from veltrix.domain.rescheduling import (
     shifted_times,
     time_between,
     total_shift_minutes,
+    with_held_days,
 )
-from veltrix.domain.rules.events import with_full_refund
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import moved_rows
 from veltrix.domain.statement import granted_refund_minor
-from veltrix.domain.validation.event import Fault, check_entered_draw, check_period, check_spec
+from veltrix.domain.validation.event import Fault, check_entered_draw, check_period, check_spec, is_time_zone
 from veltrix.events.operations import OccurrenceListener, edited_occurrence, has_ended_finally
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
@@ -57,7 +58,13 @@ from veltrix.ports.registration import Ports
 from veltrix.schemas.events import EventOut, event_out
 from veltrix.schemas.plausibility import is_skipped_time
 from veltrix.schemas.registration_responses import format_timestamp
-from veltrix.schemas.rescheduling import NEW_TIME_PARAMS, PostponeBody, RescheduleBody, RescheduleImpact
+from veltrix.schemas.rescheduling import (
+    NEW_TIME_PARAMS,
+    NEW_ZONE_PARAM,
+    PostponeBody,
+    RescheduleBody,
+    RescheduleImpact,
+)
 from veltrix.web.links import Links
 from veltrix.web.operations import EVENTS, Idempotency, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -124,7 +131,8 @@ class RescheduleOperations:
         "Give an event a new time",
         EVENTS,
         "Days, slots, deadlines, reminders, scheduled messages and helpers' links follow. Works until two "
-        "weeks after the end, or for 90 days if nobody was checked in.",
+        "weeks after the end, or for 90 days if nobody was checked in. The event's `held_days` stay, and "
+        "`starts_at` is then the start of the first other day.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
         awaits_decision=True,
@@ -174,7 +182,7 @@ class RescheduleOperations:
         if (versions := request.if_match()) is not None and event.version not in versions:
             raise Problem("precondition_failed")
         await self._submitter.gateway.require_rules(cached_event.partition, Fix.RESCHEDULING.since)
-        spec = await self._new_spec(event, body)
+        spec = await self._new_spec(cached_event, body)
         if request.series and spec.series:
             spec = replace(spec, series=replace(spec.series, told=request.series.told))
         command = ChangeEvent(
@@ -200,10 +208,11 @@ class RescheduleOperations:
             await self._occurrences.on_occurrence_changed(replace(event, spec=spec))
         return response
 
-    async def _new_spec(self, event: Event, body: RescheduleBody | PostponeBody) -> EventSpec:
+    async def _new_spec(self, cached_event: CachedEvent, body: RescheduleBody | PostponeBody) -> EventSpec:
         """Return the rescheduled event's spec, for both the preview and the change. Raises `Problem`."""
-        old_spec = event.spec
+        event, old_spec = cached_event.event, cached_event.event.spec
         now_ms = self._clock.now_ms()
+        has_rules = partial(self._submitter.gateway.has_rules, cached_event.partition)
         if event.status is EventStatus.CANCELLED:
             raise Problem(Refusal.EVENT_CANCELLED)
         if await has_ended_finally(self._queries, event, now_ms):
@@ -213,7 +222,9 @@ class RescheduleOperations:
         elif event.status is EventStatus.DRAFT or old_spec.sells_passes:
             raise Problem(Refusal.NOT_OPEN)
         else:
-            spec = replace(old_spec, postponed_ms=old_spec.postponed_ms or now_ms)
+            spec = _postponed(old_spec, body, now_ms)
+        if spec.time_zone != old_spec.time_zone and not await has_rules(Fix.UNKNOWN_TIMES.since):
+            raise Problem("upgrade_in_progress")
         # A ticket lottery (draw) may have moved too, which is restricted once people have entered it.
         if (
             spec.draw != old_spec.draw
@@ -225,7 +236,7 @@ class RescheduleOperations:
             spec = replace(spec, series=edited_occurrence(old_spec.series, old_spec, spec))
         is_refundable = (
             spec.payment
-            and (spec.starts_local, spec.postponed_ms) != (old_spec.starts_local, old_spec.postponed_ms)
+            and _start_of(spec) != _start_of(old_spec)
             and _affects_ticket_holders(old_spec, spec)
         )
         # A full refund is offered only if the event has at least one registration.
@@ -234,12 +245,9 @@ class RescheduleOperations:
             and is_refundable
             and await self._queries.registrations(Filter(event.id), after=-1, limit=1)
         ):
-            offer = with_full_refund(spec, now_ms).full_refund
-            if offer and offer != old_spec.full_refund:
-                # The offer covers purchases up to `before_ms`. The 0 is replaced by the time at which the
-                # command is processed, so that orders placed until then are included.
-                spec = replace(spec, full_refund=replace(offer, before_ms=0))
-        return spec
+            follows_start = await has_rules(Fix.OFFER_ENDS_AT_START.since)
+            spec = with_requested_offer(spec, now_ms, follows_start=follows_start)
+        return with_offer_until_start(spec)
 
     @Operation(
         "GET",
@@ -249,13 +257,15 @@ class RescheduleOperations:
         EVENTS,
         "A read-only preview for `rescheduleEvent`, with the same refusals.",
         scope=Scope.READ,
-        query=NEW_TIME_PARAMS,
+        query=(*NEW_TIME_PARAMS, NEW_ZONE_PARAM),
         returns="What would follow",
         problems=(*_PROBLEMS, "invalid_body"),
     )
     async def impact(self, request: HttpRequest, cached_event: CachedEvent, query: Query) -> RescheduleImpact:
         body = RescheduleBody(
-            query.get("starts_at", cached_event.event.spec.starts_local), query.get("ends_at")
+            query.get("starts_at", cached_event.event.spec.remainder().starts_local),
+            query.get("ends_at"),
+            time_zone=query.get("time_zone") or UNSET,
         )
         return await self.impact_of(cached_event, body, request.language)
 
@@ -285,28 +295,37 @@ class RescheduleOperations:
         event = cached_event.event
         old_spec = cached_event.event.spec
         now_ms = self._clock.now_ms()
-        spec = await self._new_spec(event, body)
+        spec = await self._new_spec(cached_event, body)
         shift_minutes = (
             total_shift_minutes(event, spec) if await has_rules(Fix.MESSAGES_FOLLOW_EVENT.since) else 0
         )
         rescheduled_event = replace(event, spec=spec, moves=Moves(now_ms, shift_minutes=shift_minutes))
         moved_row_keys = set(moved_rows(old_spec, spec))
+        remainder = spec.remainder()
+        has_new_start = remainder.planned_start_ms() != old_spec.remainder().planned_start_ms()
         impact = RescheduleImpact(
             event_out(rescheduled_event, self._links.event_page(event.id), full=True),
-            days=len(spec.scheduled_days()) if spec.starts_local != old_spec.starts_local else 0,
+            days=len(remainder.scheduled_days()) if has_new_start else 0,
             slots=sum(row.count - len(row.closed) for row in spec.slot_rows if row.key in moved_row_keys),
             sale_deadlines=len(_sale_deadlines(spec) - _sale_deadlines(old_spec)),
         )
         if isinstance(body, RescheduleBody):
             messages = [record.value for record in await self._messages.of_event(event)]
             impact.times = list(moved_times(event, rescheduled_event, messages, language, now_ms))
-            earlier = rescheduled(old_spec, spec.starts_local, spec.ends_local, now_ms, opens_earlier=True)
+            earlier = rescheduled(
+                old_spec,
+                remainder.starts_local,
+                remainder.ends_local,
+                now_ms,
+                opens_earlier=True,
+                zone=spec.time_zone,
+            )
             if opens_ms := first_earlier_opening_ms(spec, earlier):
                 impact.earlier_sale_at = format_timestamp(max(opens_ms, now_ms))
-        if spec.starts_local != old_spec.starts_local:
-            impact.cancellation_deadlines = len(cancellation_hours(spec))
+        if has_new_start:
+            impact.cancellation_deadlines = 0 if spec.held_days() else len(cancellation_hours(spec))
             impact.reminders = sum(due_ms > now_ms for due_ms in spec.reminders_ms())
-        if spec.ends_local != old_spec.ends_local:
+        if spec.planned_end_ms() != old_spec.planned_end_ms():
             impact.helper_links = len(await self._helper_links.links_following_event(event))
         if _affects_ticket_holders(old_spec, spec):
             impact.wallet_passes = await self._count_wallet_passes(event.id)
@@ -325,6 +344,7 @@ class RescheduleOperations:
 
         `moved_row_keys` names the rows of time slots that move.
         """
+        days = event.spec.remainder().days if event.spec.held_days() else (None,)
         # A full refund for everybody costs as much as refunding a cancelled event.
         cancelled_event = replace(event, status=EventStatus.CANCELLED)
         async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
@@ -334,7 +354,7 @@ class RescheduleOperations:
             impact.bookings += sum(
                 row_key_of(ticket.slot) in moved_row_keys for ticket in order.places() if ticket.slot
             )
-            impact.used_tickets += sum(ticket.is_checked_in(day=None) for ticket in order.tickets())
+            impact.used_tickets += sum(any(map(ticket.is_checked_in, days)) for ticket in order.tickets())
             impact.payment_deadlines += rescheduled_order(event, order) != order
             impact.refund_minor += granted_refund_minor(cancelled_event, order) if offers_refund else 0
 
@@ -368,30 +388,59 @@ class RescheduleOperations:
         return Step.CONTINUE
 
 
+def _start_of(spec: EventSpec) -> int | None:
+    """Return the start that buyers were last told, or None if they were told to await a new one."""
+    return None if spec.postponed_ms else spec.remainder().planned_start_ms()
+
+
+def _postponed(spec: EventSpec, body: PostponeBody, now_ms: int) -> EventSpec:
+    """Validate the held days, and return the spec without a date. Raises `Problem`."""
+    postponed_ms = spec.postponed_ms or now_ms
+    if body.held_days is not UNSET:
+        begun = {
+            day.key for day in spec.scheduled_days() if day.planned_start_ms(spec.time_zone) <= postponed_ms
+        }
+        for index, key in enumerate(body.held_days):
+            if key not in begun:
+                raise invalid_body(FieldFault(f"/held_days/{index}", "day_not_begun"))
+        spec = with_held_days(spec, body.held_days)
+        if spec.days and spec.held_days() == spec.scheduled_days():
+            raise invalid_body(FieldFault("/held_days", "all_days_held"))
+    return replace(spec, postponed_ms=postponed_ms)
+
+
 def _validate_new_times(event: Event, body: RescheduleBody, now_ms: int) -> EventSpec:
     """Validate the requested times, and return the spec with them. Raises `Problem`."""
-    old_spec = event.spec
+    old_spec = event.spec.remainder()
+    zone = old_spec.time_zone if body.time_zone is UNSET else body.time_zone
+    if not is_time_zone(zone):
+        raise invalid_body(FieldFault("/time_zone", "no_time_zone", {"given": zone}))
     opens_earlier = bool(body.open_sale_earlier) or event.status is EventStatus.DRAFT
     # Without a requested end, the start stands in for it, and only faults of the start count.
     requested = Day("", body.starts_at, body.ends_at or body.starts_at)
-    faults = check_period("", requested, old_spec.time_zone)
+    faults = check_period("", requested, zone)
     raise_first_fault(fault for fault in faults if body.ends_at or fault.field == "starts_local")
     try:
-        _, default_end = shifted_times(
-            old_spec, time_between(old_spec.starts_local, body.starts_at), old_spec.time_zone
-        )
+        _, default_end = shifted_times(old_spec, time_between(old_spec.starts_local, body.starts_at), zone)
         spec = rescheduled(
-            old_spec, body.starts_at, body.ends_at or default_end, now_ms, opens_earlier=opens_earlier
+            event.spec,
+            body.starts_at,
+            body.ends_at or default_end,
+            now_ms,
+            opens_earlier=opens_earlier,
+            zone=zone,
         )
     except (OverflowError, ValueError):
         raise invalid_body(FieldFault("/starts_at", "time_out_of_range", {"given": body.starts_at})) from None
+    if (held := spec.held_days()) and body.starts_at < held[-1].ends_local:
+        raise invalid_body(FieldFault("/starts_at", "day_order", {"local_time": held[-1].starts_local}))
     raise_first_fault(check_spec(spec))
     if old_spec.days and body.ends_at not in (None, default_end):
         raise invalid_body(FieldFault("/ends_at", "follows_days"))
     if spec.planned_end_ms() <= now_ms:
         raise invalid_body(FieldFault("/ends_at" if body.ends_at else "/starts_at", "past"))
     for pointer, local_time in ("/starts_at", requested.starts_local), ("/ends_at", requested.ends_local):
-        if is_skipped_time(local_time, old_spec.time_zone):
+        if is_skipped_time(local_time, zone):
             raise invalid_body(FieldFault(pointer, "skipped_time"))
     return spec
 
@@ -404,7 +453,7 @@ def raise_first_fault(faults: Iterable[Fault]) -> None:
 
 def _affects_ticket_holders(old_spec: EventSpec, new_spec: EventSpec) -> bool:
     """Whether the change affects ticket holders. If all tickets are for slots, only moved slots count."""
-    if old_spec.postponed_ms != new_spec.postponed_ms:
+    if (old_spec.postponed_ms, old_spec.time_zone) != (new_spec.postponed_ms, new_spec.time_zone):
         return True
     has_new_time = (old_spec.starts_local, old_spec.ends_local) != (
         new_spec.starts_local,

@@ -40,6 +40,7 @@ from veltrix.domain.orders.registration import (
     Registration,
     RegistrationStatus,
 )
+from veltrix.domain.rules.billing import awaits_invoice_address
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import tickets_without_slot
@@ -131,7 +132,9 @@ def _pending_labels(event: Event, registration: Registration) -> Iterator[Label]
         yield Label.REFUND_ELSEWHERE
     if registration.account and registration.account.has_mixed_money:
         yield Label.MIXED_MONEY
-    if registration.invoice_wish and registration.invoice_wish.withheld:
+    if awaits_invoice_address(registration):
+        yield Label.LOST_ADDRESS
+    if (request := registration.invoice_wish) and request.withheld and not request.address_lost:
         yield Label.WITHHELD_INVOICE
     if registration.status is RegistrationStatus.CONFIRMED and any(
         ticket.price_minor or ticket.arranged for ticket in tickets_without_slot(spec, registration)

@@ -20,7 +20,8 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
     async def resume_under_new_rules(_organizer: str, adoption: tuple[int, int]) -> None:
         version, seq = adoption
         if seq > 1:  # a new partition has nothing to repair
-            await features.repairs.vat.schedule(version)
+            await features.repairs.vat.runner.schedule(version)
+            await features.repairs.postponements.runner.schedule(version)
         await payments.check_failures()
         await features.bank_refunds.files.schedule_unreserved_files()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from veltrix.invoices.postponement_repair import PostponementRepair
 from veltrix.invoices.vat_repair import VatRepair
 from veltrix.jobs.runner import JobRunner
 from veltrix.organizers.code_repairs import CodeRepairs
@@ -19,6 +20,14 @@ class RepairParts:
             base.event_cache,
             base.system_commands,
             base.billing.reconciler,
+            base.stores.retries,
+            jobs.create_throttle,
+        )
+        self.postponements = PostponementRepair(
+            base.ports,
+            base.signer,
+            base.event_cache,
+            base.system_commands,
             base.stores.retries,
             jobs.create_throttle,
         )

@@ -17,6 +17,7 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import IssueInvoice
 from veltrix.domain.orders.registration import Invoice
+from veltrix.domain.rules.billing import awaits_invoice_address
 from veltrix.invoices.content import ADDRESS_FIELDS, InvoiceParty, InvoiceTexts, lacks_address
 from veltrix.invoices.e_invoice import has_electronic
 from veltrix.invoices.issuer import BuyerForm
@@ -110,6 +111,7 @@ class InvoicePart:
             "is_test_mode": await invoices.uses_test_money(access),
             # An invoice was requested at checkout, and is not issued yet.
             "is_wished": bill.has_pending_request and not bill.is_withheld,
+            "is_address_lost": bill.has_pending_request and awaits_invoice_address(bill.registration),
             "is_unpaid": invoicing_settings.receipts and bill.is_unpaid,
             "written": issued,  # (document, content) pairs
             "outdated": bill.invoice if bill.is_outdated() else None,

@@ -587,7 +587,9 @@ def _invoice_summary(part: Mapping[str, Any] | None) -> dict[str, Any] | None:
     """Reduce the invoice section to the fields that the order page shows outside the invoice dialog."""
     if not part:
         return None
-    return {"t": part["t"], "receipt": part["receipt"], "incomplete": bool(part["incomplete"])}
+    return {"t": part["t"]} | {
+        name: bool(part[name]) for name in ("receipt", "incomplete", "is_address_lost")
+    }
 
 
 def parse_ticket_number(values: dict[str, str]) -> int | None:

@@ -14,7 +14,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.formatting.email_addresses import mailbox_of, stored_email_forms
-from veltrix.formatting.formats import format_local_datetime
+from veltrix.formatting.formats import abandoned_text, format_local_datetime
 from veltrix.messaging.combined_mails import CombinedMails, MailboxProof
 from veltrix.ports.registration import Ports
 from veltrix.records.withheld_mails import WithheldMailStore
@@ -35,6 +35,7 @@ class MailboxRegistration(msgspec.Struct):
     name: str
     url: str
     needs_mail_code: bool
+    undated: bool
 
 
 class MailboxTickets(msgspec.Struct):
@@ -63,7 +64,7 @@ class MailboxTicketsOperations:
         return self.pages.page(
             request,
             "mailbox_tickets.html",
-            rows=[(row, format_local_datetime(row.starts_at, language)) for row in tickets.registrations],
+            rows=[(row, _start_text(row, language)) for row in tickets.registrations],
             is_lifted=tickets.limit_lifted,
             days=limits.COMBINED_MAIL_DAYS,
             path=f"/a/{token}/tickets?lang={language}",
@@ -135,4 +136,11 @@ class MailboxTicketsOperations:
             needs_code = needs_mail_code(registration)
         if needs_code:
             url += f"?code={signer.mail_code(registration.id, registration.holder, registration.person)}"
-        return MailboxRegistration(spec.title.best(language), spec.starts_local, name, url, needs_code)
+        return MailboxRegistration(
+            spec.title.best(language), spec.starts_local, name, url, needs_code, undated=not spec.has_date()
+        )
+
+
+def _start_text(row: MailboxRegistration, language: str) -> str:
+    start = format_local_datetime(row.starts_at, language)
+    return abandoned_text(start, language) if row.undated else start

@@ -1,0 +1,41 @@
+"""Computes the offer of a full refund that buyers get automatically when their event moves."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import EventSpec, FullRefund
+from veltrix.domain.events.times import known_or
+
+
+def with_full_refund(spec: EventSpec, now_ms: int, *, follows_start: bool) -> EventSpec:
+    """Offer a full refund for two weeks, or until the start. This never shortens an existing offer.
+
+    With `follows_start`, which earlier rules lack, the offer also ends at a start that is set later.
+    """
+    until_ms = _by_start_ms(spec, now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS)
+    if until_ms <= now_ms:
+        return spec
+    previous = spec.full_refund or FullRefund(until_ms=0)
+    firm_until_ms = previous.earliest_end_ms if follows_start else None
+    return replace(spec, full_refund=FullRefund(max(until_ms, previous.until_ms), now_ms, firm_until_ms))
+
+
+def with_requested_offer(spec: EventSpec, now_ms: int, *, follows_start: bool) -> EventSpec:
+    """Like `with_full_refund`, for a command. The rules set `before_ms`, to include the last orders."""
+    offer = with_full_refund(spec, now_ms, follows_start=follows_start).full_refund
+    is_new = offer is not spec.full_refund
+    return replace(spec, full_refund=replace(offer, before_ms=0)) if offer and is_new else spec
+
+
+def with_offer_until_start(spec: EventSpec) -> EventSpec:
+    """Shorten an automatic offer that would outlast the event's start."""
+    if (offer := spec.full_refund) is None:
+        return spec
+    until_ms = max(offer.earliest_end_ms, _by_start_ms(spec, offer.until_ms))
+    return replace(spec, full_refund=replace(offer, until_ms=until_ms))
+
+
+def _by_start_ms(spec: EventSpec, until_ms: int) -> int:
+    return min(until_ms, known_or(spec.remainder().starts_ms(), until_ms))

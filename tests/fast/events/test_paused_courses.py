@@ -1,0 +1,168 @@
+"""A course has four evenings from 4 October 2031. Only those that took place count as held."""
+
+import pytest
+
+from tests.support.console.browsing import running_console
+from tests.support.console.forms import form_of
+from tests.support.invoices.lost_vat import LOSING_RULES, update
+from tests.support.platform import running_platform
+from tests.support.rescheduling import (
+    PRICED_EVENT,
+    EventClient,
+    event_with_mail,
+    mails_after,
+    move_clock_to_utc,
+    open_event_client,
+    settle,
+)
+
+COURSE = PRICED_EVENT | {
+    "days": {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=WEEKLY;COUNT=4"},
+    "ends_at": "2031-10-25T22:00",
+}
+HELD = ["day-1", "day-2"]
+RESUMPTION = "2031-11-22T19:00"
+
+
+async def attend_two_evenings(event):
+    order = await event.buy()
+    for day in "04", "11":
+        await move_clock_to_utc(f"2031-10-{day}T17:00")
+        assert (await event.scan(order)).is_success
+    await move_clock_to_utc("2031-10-13T09:00")
+    return order
+
+
+async def submit_once(browser, form):
+    """Submit a form without accepting the confirmation that follows."""
+    return (await browser.client.post(browser.page.url.path, data=form)).text
+
+
+async def dates_of(event):
+    return [day["starts_at"][5:10] for day in (await event.call("GET"))["days"]]
+
+
+async def attended_days(event):
+    return list((await event.call("GET", "/attendance"))["items"][0]["days"])
+
+
+async def test_dialogs_keep_the_evenings_that_are_over_and_offer_no_refund():
+    async with running_console() as (platform, _, sign_in):
+        event = await open_event_client(platform, COURSE)
+        order = await attend_two_evenings(event)
+        browser = await sign_in()
+        await browser.send(form_of(await browser.open(f"{event.console}/postpone")))
+        calendar = (await platform.public.get(f"/r/{order['link']}/calendar.ics")).text
+        assert (calendar.count("STATUS:CONFIRMED"), calendar.count("STATUS:TENTATIVE")) == (2, 2)
+        form = form_of(await browser.open(f"{event.console}/settings/time"))
+        assert form["begins"] == "2031-10-18T19:00"
+        await browser.send(form_of(await submit_once(browser, form | {"begins": RESUMPTION})))
+        assert await dates_of(event) == ["10-04", "10-11", "11-22", "11-29"]
+        assert (await event.call("GET"))["full_refund_until"] is None
+        await move_clock_to_utc("2031-11-22T18:00")
+        assert (await event.scan(order)).is_success
+        assert await attended_days(event) == [*HELD, "day-3"]
+
+
+@pytest.mark.extended
+async def test_dialog_explains_that_a_day_must_be_left():
+    async with running_console() as (platform, _, sign_in):
+        event = await open_event_client(platform, COURSE)
+        await move_clock_to_utc("2031-10-25T18:00")
+        browser = await sign_in()
+        form = form_of(await browser.open(f"{event.console}/postpone")) | {"held.day-4": "1"}
+        page = await submit_once(browser, form)
+        assert "nothing is left to postpone" in page and "held.day-4" in form_of(page)
+
+
+@pytest.mark.parametrize(
+    ("held", "dates"),
+    [
+        ([], ["11-22", "11-29", "12-06", "12-13"]),
+        (["day-1"], ["10-04", "11-22", "11-29", "12-06"]),
+        (["day-2"], ["10-11", "11-22", "12-06", "12-13"]),
+    ],
+)
+async def test_only_the_other_days_move_and_are_valid_again(held, dates):
+    async with running_platform() as platform:
+        event = await open_event_client(platform, COURSE)
+        await attend_two_evenings(event)
+        paused = await event.call("POST", "/postpone", held_days=held)
+        assert await event.call("PATCH", **paused) == paused
+        await event.call("POST", "/reschedule", starts_at=RESUMPTION, revalidate_tickets=True)
+        await settle()
+        assert (await dates_of(event), await attended_days(event)) == (dates, held)
+
+
+async def test_programme_and_deadlines_of_held_days_stay():
+    programme = [{"day": day, "time": "19:00", "title": "Talk"} for day in (8, 15)]
+    windows = [{"closes_at": "2031-10-04T17:00:00Z"}]
+    async with running_platform() as platform:
+        event = await open_event_client(platform, COURSE, programme=programme, windows=windows)
+        await attend_two_evenings(event)
+        paused = await event.call("POST", "/postpone", held_days=HELD)
+        resumed = await event.call("POST", "/reschedule", starts_at=RESUMPTION)
+        assert [item["day"] for item in resumed["programme"]] == [8, 50]
+        assert resumed["windows"] == paused["windows"]
+
+
+@pytest.mark.parametrize(
+    ("action", "body", "pointer"),
+    [
+        ("postpone", {"held_days": ["day-1", "day-3"]}, "/held_days/1"),
+        ("postpone", {"held_days": ["unknown"]}, "/held_days/0"),
+        ("reschedule", {"starts_at": "2031-10-10T19:00"}, "/starts_at"),
+    ],
+)
+async def test_held_days_must_have_begun_and_come_first(action, body, pointer):
+    async with running_platform() as platform:
+        event = await open_event_client(platform, COURSE)
+        await attend_two_evenings(event)
+        await event.call("POST", "/postpone", held_days=HELD)
+        response = await platform.organizer.post(f"{event.path}/{action}", json=body)
+        assert response.status_code == 422 and f'{pointer}"' in response.text
+
+
+@pytest.mark.parametrize("held", [HELD, []])
+async def test_mail_about_the_new_dates_denies_no_admission(held):
+    async with event_with_mail(**COURSE) as harness:
+        event = EventClient(harness.platform, harness.event)
+        await attend_two_evenings(event)
+        await event.call("POST", "/postpone", held_days=held)
+        mail = (await mails_after(harness, event.call("POST", "/reschedule", starts_at=RESUMPTION)))["ada"]
+        assert "New time: Sat 22 Nov" in mail and "no additional admission" not in mail
+        assert ("valid on its other days" in mail) == (not held)
+
+
+@pytest.mark.parametrize(
+    ("held", "from_day", "refund_minor"), [([], None, 0), (HELD, "day-3", 1000), (["day-2"], "day-1", 1500)]
+)
+async def test_old_dates_pass_without_counting_even_after_a_cancellation(held, from_day, refund_minor):
+    async with running_platform() as platform:
+        event = await open_event_client(platform, COURSE)
+        await attend_two_evenings(event)
+        await event.call("POST", "/postpone", held_days=held, full_refund=False)
+        await move_clock_to_utc("2031-10-21T09:00")
+        assert "remaining date" not in (await platform.public.get(f"/e/{event.id}")).text
+        await event.call("POST", "/cancel")
+        impact = await event.call("GET", "/cancellation-impact")
+        assert (impact["from_day"], impact["refund_minor"]) == (from_day, refund_minor)
+
+
+@pytest.mark.parametrize(
+    ("postponed_on", "was_cancelled", "from_day"),
+    [("01", False, None), ("01", True, None), ("06", True, "day-2")],
+)
+async def test_postponement_from_before_the_update_counts(postponed_on, was_cancelled, from_day):
+    async with running_platform(rules_version=LOSING_RULES) as platform:
+        event = await open_event_client(platform, COURSE)
+        await event.buy()
+        await move_clock_to_utc(f"2031-10-{postponed_on}T09:00")
+        await event.call("POST", "/postpone", notify=True)
+        await move_clock_to_utc("2031-10-21T09:00")
+        if was_cancelled:
+            await event.call("POST", "/cancel")
+            assert (await event.call("GET", "/cancellation-impact"))["from_day"] == "day-4"
+        await update(platform)
+        await event.call("POST", "/cancel")
+        assert (await event.call("GET", "/cancellation-impact"))["from_day"] == from_day

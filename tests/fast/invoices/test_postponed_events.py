@@ -1,0 +1,83 @@
+"""The abandoned date, 4 October 2031, is no date of service, and no retention counts from it."""
+
+import pytest
+
+from tests.support.invoices.lost_addresses import (
+    COMPANY,
+    approve,
+    destroy_address,
+    postponed_with_application,
+)
+from tests.support.invoices.lost_vat import LOSING_RULES, update
+from tests.support.platform import new_idempotency_key, running_platform
+from tests.support.released.contents import content_of
+from tests.support.rescheduling import move_clock_to_utc, settle
+
+
+async def invoices_of(platform, order):
+    return (await platform.organizer.get(f"/v1/registrations/{order['id']}/invoices")).json()
+
+
+async def request_invoice(platform, order, **buyer):
+    path, headers = f"/v1/registrations/{order['link']}/invoices", {"idempotency-key": new_idempotency_key()}
+    (await platform.public.post(path, json={"buyer": COMPANY | buyer}, headers=headers)).raise_for_status()
+
+
+async def pass_time_until(day):
+    await move_clock_to_utc(f"{day}T09:00")
+    for _ in range(4):
+        await settle()
+
+
+async def test_address_and_the_right_to_an_invoice_outlast_a_long_postponement():
+    async with running_platform() as platform:
+        _, order = await postponed_with_application(platform)
+        await pass_time_until("2032-07-01")
+        await approve(platform, order)
+        await request_invoice(platform, order, name="Other Ltd")
+        names = [invoice["buyer"]["name"] for invoice in (await invoices_of(platform, order))["items"]]
+        assert names == ["Example Ltd", "Example Ltd", "Other Ltd"]
+
+
+async def test_retention_counts_from_the_cancellation():
+    async with running_platform() as platform:
+        event, order = await postponed_with_application(platform)
+        await pass_time_until("2032-07-01")
+        await event.call("POST", "/cancel")
+        for day, is_kept in ("2032-12-30", True), ("2033-01-03", False):
+            await pass_time_until(day)
+            assert ("requested_buyer" in await invoices_of(platform, order)) == is_kept
+
+
+@pytest.mark.extended
+async def test_invoice_and_printed_documents_do_not_announce_the_old_date():
+    async with running_platform() as platform:
+        event, order = await postponed_with_application(platform)
+        await approve(platform, order)
+        (invoice,) = (await invoices_of(platform, order))["items"]
+        path = f"/v1/registrations/{order['id']}/invoices/{invoice['number']}"
+        assert "OccurrenceDateTime" not in (await platform.organizer.get(f"{path}/xml")).text
+        for document, words in {
+            f"{path}/pdf": "4 October 2031 (postponed)",
+            f"{event.path}/qr-code?format=pdf": "Postponed, new date to follow",
+            f"{event.path}/attendance-list": "Postponed, new date to follow",
+        }.items():
+            text = content_of((await platform.organizer.get(document)).content)["pages"][0]["text"]
+            assert words in text and "4 October" not in text.replace(words, "")
+
+
+@pytest.mark.parametrize("is_lost", [True, False])
+async def test_after_the_update_an_invoice_waits_for_its_destroyed_address(is_lost):
+    async with running_platform(rules_version=LOSING_RULES) as platform:
+        _, order = await postponed_with_application(platform)
+        if is_lost:
+            await destroy_address(platform, order)
+        await update(platform)
+        await approve(platform, order)
+        page = f"/r/{order['link']}"
+        assert ("billing address again" in (await platform.public.get(page)).text) == is_lost
+        assert len((await invoices_of(platform, order))["items"]) == (0 if is_lost else 1)
+        await request_invoice(platform, order)
+        (invoice,) = (await invoices_of(platform, order))["items"]
+        assert invoice["buyer"]["name"] == "Example Ltd"
+        assert "billing address again" not in (await platform.public.get(page)).text
