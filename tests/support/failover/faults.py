@@ -148,16 +148,30 @@ async def successor_stops(bed: Testbed):
     await bed.start([successor])
 
 
-async def successor_dies(bed: Testbed):
+async def _lose_successor(bed: Testbed):
     """The successor is lost after its first commit. If the others elect nobody, follow the runbook."""
-    await isolate(bed)
     successor = await bed.next_commit()
     bed.cluster.kill([successor])
     await bed.heal()
-    if not await bed.next_commit(timeout_s=2 * LEASE_S):
+    try:
+        await bed.state_when(lambda state: state.leader not in ("", successor.name), timeout_s=3 * LEASE_S)
+    except TimeoutError:
         members = (await bed.state_when()).members
         newest = max(members, key=lambda name: members[name].timeline)
         await bed.patronictl("failover", "--force", "--candidate", newest)
+
+
+async def successor_dies(bed: Testbed):
+    await isolate(bed)
+    await _lose_successor(bed)
+
+
+async def successor_dies_behind(bed: Testbed):
+    """The old primary has the highest position, on its old timeline, so Patroni elects nobody."""
+    async with bed.writers.connect(bed.primary) as connection:
+        await isolate(bed)
+        await connection.execute("SELECT pg_switch_wal()")
+    await _lose_successor(bed)
 
 
 # The primary is lost in a weakened cluster
@@ -341,6 +355,7 @@ FAULTS = {
         *LOSSES,
         hostile,
         hostile_without_fence,
+        successor_dies_behind,
         *SECOND_FAULTS,
         *WEAKENED,
         *LEFT_TO_PATRONI,

@@ -21,6 +21,10 @@ async def test_early_election_loses_no_acknowledged_commit(fault, full):
     assert await outcomes(fault, times) == [Outcome("early", has_resumed=True, lost=0)] * times
 
 
+async def test_runbook_finds_a_primary_when_the_deposed_one_has_the_highest_position():
+    assert await outcomes(faults.successor_dies_behind) == [Outcome("early", has_resumed=True, lost=0)]
+
+
 async def test_false_alarm_without_the_fence_loses_commits():
     (outcome,) = await outcomes(faults.hostile_without_fence)
     assert outcome.lost
