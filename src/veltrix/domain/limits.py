@@ -1019,6 +1019,7 @@ EARLY_FAILOVER_SILENCE_S: Final = 2.0
 EARLY_FAILOVER_SILENCE_MIN_S: Final = 1.5  # Patroni needs a second to publish a planned restart
 EARLY_FAILOVER_SILENCE_MAX_S: Final = 15.0
 EARLY_FAILOVER_COOLDOWN_S: Final = 600.0
+EARLY_FAILOVER_SUSPENDED_MAX_S: Final = 1_800.0  # until it is reported as a problem
 WATCHER_HEARTBEAT_S: Final = 0.25
 WATCHER_READ_INTERVAL_S: Final = 1.0
 WATCHER_POLL_S: Final = 0.1

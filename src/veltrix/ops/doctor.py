@@ -65,6 +65,7 @@ from veltrix.ops.payment_accounts import examine_payment_accounts
 from veltrix.ops.payment_check import examine_open_items
 from veltrix.ops.preflight.check import examine_engines
 from veltrix.ops.preflight.configuration import judge_files
+from veltrix.ops.preflight.early_failover import examine_early_failover
 from veltrix.ops.preflight.maintenance import examine_maintenance
 from veltrix.ops.preflight.problems import examine_mail, examine_problems, send_test_alerts
 from veltrix.ops.progress import examine_progress
@@ -118,6 +119,7 @@ async def examine_all(
         add(await examine_progress(config))
         add(await examine_rules(config))
         add(await examine_problems(config))
+        add(await examine_early_failover(config))
         add(await examine_maintenance(config))
     else:
         disk_ok = not config.data.directory.is_dir() or add(_check_disk(config.data.directory))

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import shutil
 import signal
 import subprocess
 from contextlib import asynccontextmanager
@@ -28,11 +29,11 @@ UPDATE = "Update Veltrix or its settings"
 
 @asynccontextmanager
 async def site_with_release(tools, monkeypatch):
-    """Yield a site with empty hosts. Its folder `released` has the source and the package of 1.1.0."""
+    """Yield a site with empty hosts. Its folder `released` has the package of 1.1.0, unpacked in `lib`."""
     with TemporaryDirectory(prefix="veltrix-test-hosts-", dir="/var/tmp") as path:
         directory = Path(path)
         checkout = check_out(RELEASES["1.1.0"], directory / "released", ".")
-        build_wheel(checkout, checkout)
+        shutil.unpack_archive(build_wheel(checkout, checkout), checkout / "lib", "zip")
         with debian(directory / "debian", "trixie", EMPTY_HOST) as image:
             async with (
                 prepared_site(directory, image) as site,
@@ -44,7 +45,7 @@ async def site_with_release(tools, monkeypatch):
 
 async def deploy_release(site):
     await site.shell(
-        f"PYTHONPATH=$PWD/released/src veltrix cluster deploy {' '.join(NAMES)} --package released/*.whl"
+        f"PYTHONPATH=$PWD/released/lib veltrix cluster deploy {' '.join(NAMES)} --package released/*.whl"
     )
     assert (await site.shell("on_all veltrix --version")).count("1.1.0") == len(NAMES)
 
@@ -103,7 +104,7 @@ async def test_election_is_early_only_while_all_hosts_have_the_fence(engine_tool
         assert await count_fenced_hosts(site) == 2
         assert await lose_primary(sale) == "ordinary"
 
-        await site.follow(UPDATE, "Change the passwords")
+        await site.follow(UPDATE)
         await wait_until_armed(sale)
         assert await lose_primary(sale) == "early"
 

@@ -31,7 +31,7 @@ from veltrix.app.log_check import LogCheck
 from veltrix.app.people_search import people_search
 from veltrix.app.problems.alerts import OperatorAlerts
 from veltrix.app.problems.cluster_backup import backup_checks
-from veltrix.app.problems.failover import check_fence
+from veltrix.app.problems.failover import FailoverCheck
 from veltrix.app.problems.host_disks import ENGINE_DIRECTORIES, check_disks
 from veltrix.app.problems.monitor import Checks
 from veltrix.app.problems.redundancy import RedundancyCheck
@@ -72,7 +72,7 @@ async def _build_alerts(
     ledger, vault = await setup.postgres(), await setup.postgres(vault=True)
     checks: Checks = {
         ProblemKind.REDUNDANCY: RedundancyCheck(setup.config, setup.settings, etcd),
-        ProblemKind.FAILOVER: partial(check_fence, etcd),
+        ProblemKind.FAILOVER: FailoverCheck(etcd),
         ProblemKind.DISK: partial(check_disks, etcd),
         **backup_checks(setup.config, PostgresTables(ledger), PostgresTables(vault)),
     }

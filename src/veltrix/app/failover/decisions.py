@@ -35,7 +35,6 @@ def find_obstacle(state: ClusterState) -> str:
     """Return why a silent primary would not be replaced early; empty if it would."""
     settings, members = state.settings, state.members.values()
     obstacles = {
-        "the last early failover is too recent": state.release,
         "a node is down, or a standby is not synchronous": not _have_all_a_vote(state),
         "Patroni is not in strict quorum mode": (
             settings.synchronous_mode != "quorum" or settings.synchronous_mode_strict is not True
@@ -46,6 +45,8 @@ def find_obstacle(state: ClusterState) -> str:
         "a node runs an untested Patroni": any(member.version != PATRONI_VERSION for member in members),
         "a node runs without the setting": not all(member.has_fence for member in members),
         "a node has not confirmed its fence": not all(WATCHERS + name in state for name in state.members),
+        "a standby has not caught up since the last failover": state.release and not is_steady(state),
+        "the last failover was less than ten minutes ago": state.release,
     }
     return next((reason for reason, applies in obstacles.items() if applies), "")
 

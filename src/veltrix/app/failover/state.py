@@ -98,6 +98,7 @@ class ClusterState:
             if key.startswith(MEMBERS)
         }
         self.standbys = self.members.keys() - {self.leader}
+        self.has_early_failover = any(member.has_fence for member in self.members.values())
         # A term ends when the leader key changes, and when its holder is promoted again after a restart.
         self.term = b"%d" % max(self[LEADER].mod_revision, self[PERMIT].mod_revision)
 

@@ -1,28 +1,55 @@
-"""Checks the fence of early failover."""
+"""Checks that early failover and its fence work."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 
 from veltrix.adapters.etcd import EtcdClient
+from veltrix.app.failover.decisions import find_obstacle
 from veltrix.app.failover.keys import HELD_BACK, WATCHERS
-from veltrix.app.failover.state import read_state
+from veltrix.app.failover.state import ClusterState, read_state
+from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
 
 
-async def check_fence(etcd: EtcdClient) -> AsyncIterator[Diagnosis]:
-    state = await read_state(etcd)
-    if held_back := state[HELD_BACK].value.decode() or (not state.leader and state.deposed):
-        yield Diagnosis(
-            ProblemKind.FAILOVER,
-            f"the promotion of {held_back} was held back, because it might lose commits",
-            "if there is still no primary, start the missing hosts; never promote a server by hand",
-        )
-    for name, member in state.members.items():
-        if member.has_fence and member.is_running and WATCHERS + name not in state:
+def diagnose_suspension(state: ClusterState) -> Diagnosis | None:
+    """Return why a cluster that has the setting would not replace its primary early."""
+    if not (state.has_early_failover and (obstacle := find_obstacle(state))):
+        return None
+    return Diagnosis(
+        ProblemKind.FAILOVER,
+        f"early failover is suspended, because {obstacle}",
+        f"until that ends, losing the primary pauses sales for over {state.settings.ttl} s",
+    )
+
+
+class FailoverCheck:
+    """A suspension is a problem only if it outlasts routine work and the wait after an early failover."""
+
+    def __init__(self, etcd: EtcdClient) -> None:
+        self._etcd = etcd
+        self._suspended_s: float | None = None
+
+    async def __call__(self) -> AsyncIterator[Diagnosis]:
+        state, now_s = await read_state(self._etcd), asyncio.get_running_loop().time()
+        if (suspension := diagnose_suspension(state)) is None:
+            self._suspended_s = None
+        elif self._suspended_s is None:
+            self._suspended_s = now_s
+        elif now_s - self._suspended_s >= limits.EARLY_FAILOVER_SUSPENDED_MAX_S:
+            yield suspension
+        if held_back := state[HELD_BACK].value.decode() or (not state.leader and state.deposed):
             yield Diagnosis(
                 ProblemKind.FAILOVER,
-                f"the fence of {name} does not work, so it may be unable to become the primary",
-                "on its host, see: journalctl -u veltrix-failover",
+                f"the promotion of {held_back} was held back, because it might lose commits",
+                "if there is still no primary, start the missing hosts; never promote a server by hand",
             )
+        for name, member in state.members.items():
+            if member.has_fence and member.is_running and WATCHERS + name not in state:
+                yield Diagnosis(
+                    ProblemKind.FAILOVER,
+                    f"the fence of {name} does not work, so it may be unable to become the primary",
+                    "on its host, see: journalctl -u veltrix-failover",
+                )

@@ -6,8 +6,9 @@ import pytest
 
 from tests.support.failover.doubles import LEASE, Etcd, Node, Servers, standby
 from veltrix.app.failover.fence import Fence
-from veltrix.app.failover.keys import DEPOSED, LEADER, MEMBERS, PERMIT, WATCHERS
-from veltrix.app.problems.failover import check_fence
+from veltrix.app.failover.keys import CONFIG, DEPOSED, LEADER, MEMBERS, PERMIT, WATCHERS
+from veltrix.app.problems.failover import FailoverCheck
+from veltrix.ops.preflight.early_failover import judge_early_failover
 from veltrix.ports.errors import Unavailable
 
 
@@ -33,7 +34,7 @@ def early_election(etcd):
 
 
 async def problems(etcd):
-    return [diagnosis.problem async for diagnosis in check_fence(etcd)]
+    return [diagnosis.problem async for diagnosis in FailoverCheck(etcd)()]
 
 
 async def test_ordinary_election_needs_only_the_key_and_etcd(etcd, servers, may_promote):
@@ -127,3 +128,25 @@ async def test_missing_watcher_is_a_problem_only_with_early_failover(etcd):
     assert await problems(etcd) == ["the fence of c does not work, so it may be unable to become the primary"]
     etcd.update(MEMBERS + "c", tags={})
     assert await problems(etcd) == []
+
+
+async def test_doctor_names_a_suspension_at_once_and_the_alert_after_half_an_hour(etcd):
+    check = FailoverCheck(etcd)
+
+    async def reports_after(minutes):
+        await asyncio.sleep(60 * minutes)
+        alerts = [diagnosis.problem async for diagnosis in check()]
+        return [result.state.name for result in judge_early_failover(etcd.state)], alerts
+
+    for _ in range(2):
+        etcd.update(CONFIG, pause=False)
+        assert await reports_after(60) == (["OK"], [])
+        etcd.update(CONFIG, pause=True)
+        assert await reports_after(0) == await reports_after(29) == (["WARNING"], [])
+        assert await reports_after(2) == (
+            ["WARNING"],
+            ["early failover is suspended, because Patroni is paused"],
+        )
+    for name in "abc":
+        etcd.update(MEMBERS + name, tags={})
+    assert await reports_after(60) == ([], [])
