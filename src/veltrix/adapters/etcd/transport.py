@@ -55,7 +55,8 @@ RANGE: Final = Method("KV/Range", rpc.RangeResponse.FromString)
 TXN: Final = Method("KV/Txn", rpc.TxnResponse.FromString)
 LEASE_GRANT: Final = Method("Lease/LeaseGrant", rpc.LeaseGrantResponse.FromString)
 LEASE_REVOKE: Final = Method("Lease/LeaseRevoke", rpc.LeaseRevokeResponse.FromString)
-LEASE_KEEP_ALIVE: Final = Method("Lease/LeaseKeepAlive", rpc.LeaseKeepAliveResponse.FromString, streams=True)
+LEASE_KEEP_ALIVE: Final = Method("Lease/LeaseKeepAlive", rpc.LeaseKeepAliveResponse.FromString)
+"""A stream of one request is a unary call on the wire, for which gRPC starts no thread."""
 WATCH: Final = Method("Watch/Watch", rpc.WatchResponse.FromString, streams=True)
 MEMBER_LIST: Final = Method("Cluster/MemberList", rpc.MemberListResponse.FromString)
 STATUS: Final = Method("Maintenance/Status", rpc.StatusResponse.FromString)
@@ -87,14 +88,9 @@ class Endpoint:
     ) -> ResponseT:
         """Make a unary call. Raises the errors of `translate`."""
         try:
-            if method.streams:
-                call = self._callable(method)(iter([request]), timeout=timeout_s, metadata=metadata)
-                return cast(ResponseT, next(call))
             return cast(ResponseT, self._callable(method)(request, timeout=timeout_s, metadata=metadata))
         except grpc.RpcError as error:
             translate(error, self.address, repeatable=repeatable)
-        except StopIteration:
-            raise NoResponse(f"{self.address}: the stream ended without an answer") from None
         except ValueError as error:  # gRPC raises this once the channel is closed
             raise NoResponse(f"{self.address}: {error}") from error
 
