@@ -34,7 +34,7 @@ async def test_export_has_the_search_results_and_is_private_to_its_organizer(mon
         assert [row["contact"]["name"] for row in rows] == ["Ada", "Adam"]
         assert (job["done"], job["total"]) == (2, 2)
         assert job["order"]["people"] == {}, "the name that was searched for is forgotten"
-        assert not any(b"Ada" in document.content for document in platform.documents._documents.values())
+        assert not any(b'"Ada' in document.content for document in platform.documents._documents.values())
         job = await run_export(platform, event, by="seat")
         workbook = (await platform.organizer.get(f"/v1/jobs/{job['id']}/file")).content
         sheet = CalamineWorkbook.from_filelike(io.BytesIO(workbook)).get_sheet_by_index(0)

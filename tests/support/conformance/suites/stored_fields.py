@@ -165,14 +165,15 @@ async def test_order_rows_keep_every_field(order_row_store, fill):
     for cursor in (fill(Cursor), fill(Cursor)):
         row = fill(OrderRow, registration=REGISTRATION, labels=~Label.OUTDATED)
         earlier = OrderRow("reg_z", row.seq - 1, row.arrival - 1, Label.ORDER, row.person, {})
-        changes = fill(EventChanges, event=EVENT, organizer="acme", rows=[row, earlier])
+        texts = {"reg_z": fill(StoredText, public=fill(SearchText, registration="reg_z"))}
+        changes = fill(EventChanges, event=EVENT, organizer="acme", rows=[row, earlier], texts=texts)
         text = fill(StoredText, public=fill(SearchText, registration=REGISTRATION))
         assert await order_row_store.adapter.write(PARTITION, before, cursor, [changes])
         assert await order_row_store.adapter.add_texts(PARTITION, cursor, [text])
         before = cursor
 
         store = await restarted(order_row_store)
-        (stored,) = await store.texts([EVENT], earlier.seq, 10)
+        stored_earlier, stored = await store.texts([EVENT], earlier.seq - 1, 10)
         movements, _ = await store.movements(EVENT, 10)
         assert (await store.cursors(), stored.text) == ({PARTITION: cursor}, text)
         assert list(await store.select(EVENT, Label.ORDER, 0, 10)) == [REGISTRATION, earlier.registration]
@@ -191,6 +192,7 @@ async def test_order_rows_keep_every_field(order_row_store, fill):
             outdated=ANY,
             rows=ANY,
             erasure_seq=(await store.versions([EVENT]))[EVENT].erasure_seq,
+            texts={"reg_z": stored_earlier.text},
         )
 
 
