@@ -9,7 +9,7 @@ from functools import partial
 from typing import TypeVar
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
@@ -65,6 +65,11 @@ async def recent_events(queries: Queries, query: EventQuery, now_ms: int, skip: 
     views |= {
         view.event.id: view async for view in find_events(queries, replace(query, ends_after_ms=now_ms))
     }
+    if EventStatus.CANCELLED in query.statuses:
+        # A postponed event ends with its cancellation, which may come before its old start.
+        cancelled = replace(query, statuses=frozenset({EventStatus.CANCELLED}), order=EventOrder.LATEST_START)
+        latest = await queries.events(cancelled, "", limits.RECENT_EVENTS)
+        views |= {view.event.id: view for view in latest if view.event.spec.planned_start_ms() >= now_ms}
     return sorted(views.values(), key=lambda view: view.event.spec.planned_start_ms(), reverse=True)
 
 

@@ -194,5 +194,11 @@ MOVED_MAY_DIFFER = (
         "The facts name what has moved.", field=r"body\.items\[\]\.data\.reason", before="metadata"
     ),
     ExpectedChange("Each move has a job.", r"end: GET /v1/jobs\b.*", r"(body\.items\[\])?", before=MISSING),
+    ExpectedChange("Those jobs shift the numbers of earlier ones.", r"end: GET /v1/jobs/job_… #\d+"),
+    ExpectedChange(
+        "The fact of a move has its days.",
+        r"end: GET /v1/(changes|facts)\b.*",
+        r".*\.event_after\.days\[\]\.\w+_at",
+    ),
     ExpectedChange("The job of a move names the previous move.", field=r".*\.order\.previous_ms"),
 )

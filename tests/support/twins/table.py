@@ -48,5 +48,5 @@ TWINS = {
         dates.DistantOldDate,
         dates.without_cycle,
     ),
-    "moved": Twin(dates.Moved, (2030, 2004, 2007), dates.MOVED_MAY_DIFFER, dates.NeverMoved),
+    "moved": Twin(dates.Moved, (2030, 2004, 2007, 2041, 2013), dates.MOVED_MAY_DIFFER, dates.NeverMoved),
 }
