@@ -26,6 +26,7 @@ from tests.support.series.changes import change_later_dates
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.domain import limits
+from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.members import Role
 
 pytestmark = pytest.mark.extended
@@ -707,7 +708,7 @@ async def test_change_confirmation_can_include_all_later_dates():
 
 
 async def test_dates_are_distinct_in_comparison_menu_but_named_once_in_warning():
-    async with running_console() as (platform, _, sign_in):
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
         ada = await sign_in()
         event = await open_pottery_event(platform, **(PRICED | {"payment": {"online": {}}}))
         assert (await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
