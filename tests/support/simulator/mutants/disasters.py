@@ -67,8 +67,8 @@ MUTANTS = (
         "a checkout is closed without the provider",
         Patch(
             "veltrix.payments.online.lifecycle",
-            "            status = await provider.close(account.credentials, payment.provider_id)\n",
-            "            return await self._close(record)\n",
+            "ask = provider.close if must_close else provider.look",
+            "if must_close: return await self._close(record)\n            ask = provider.look",
         ),
         breaks="who paid during an outage gets a ticket or a refund",
         disaster="provider_outage",

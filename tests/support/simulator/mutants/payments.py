@@ -33,8 +33,8 @@ MUTANTS = (
         patches=(
             Patch(
                 _PAYMENTS,
-                "        if status.state is ProviderPaymentState.PAID:\n",
-                "        if status.state is not ProviderPaymentState.CLOSED:\n",
+                "\n        if status.state is ProviderPaymentState.PAID:\n",
+                "\n        if status.state is not ProviderPaymentState.CLOSED:\n",
             ),
             Patch(
                 "veltrix.payments.online.purchases",
@@ -67,7 +67,7 @@ MUTANTS = (
         patches=(
             Patch(
                 "veltrix.domain.money.fees",
-                "fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percent)",
+                "fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percents[ticket.number])",
                 "fee_minor = ticket.price_minor",
             ),
         ),

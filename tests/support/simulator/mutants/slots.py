@@ -26,8 +26,8 @@ MUTANTS = (
         complaint="of one ticket overlap",
         patch=Patch(
             "veltrix.domain.slots.timetable",
-            "self.starts_ms < other.ends_ms and",
-            "self.starts_ms == other.starts_ms and",
+            "self.planned_start_ms < other.planned_end_ms and",
+            "self.planned_start_ms == other.planned_start_ms and",
         ),
     ),
     _mutant(
