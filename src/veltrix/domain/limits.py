@@ -202,6 +202,7 @@ HUNG_AFTER_S: Final = 2.5
 SLOW_NOTICE_S: Final = 1.0  # before a hand-over, so that the others can report that they are slow too
 SLOW_PROBATION_MIN_S: Final = 10.0
 SLOW_PROBATION_MAX_S: Final = 600.0
+REJOIN_S: Final = 10.0  # after losing its lease, a process takes only partitions without an owner
 DRAIN_MAX_S: Final = 30.0
 
 # -- metrics, traces and checks ------------------------------------------------------------------

@@ -108,6 +108,7 @@ class Reconciler:
         self._pending_releases: dict[str, list[asyncio.Future[None]]] = {}
         self._clock_ahead_s: int | None = None
         self._health = LoopHealth()
+        self._rejoining_until_s = 0.0
         self._is_slow = False
         self._cede_at_s = 0.0
         self._woken = False
@@ -196,6 +197,7 @@ class Reconciler:
         """Drop the keys of an expired lease, so that the next round marks all grants as lost."""
         with self.lock:
             self.lease = 0
+            self._rejoining_until_s = time.monotonic() + limits.REJOIN_S
             self.cache.lease_ended(lease)
             self.wake()
 
@@ -227,7 +229,7 @@ class Reconciler:
 
     def _plan_round(self) -> _RoundPlan:
         """Return the requests of the next round."""
-        ceded = self._partitions_to_cede()
+        ceded = self._partitions_to_cede() | self._partitions_to_leave_in_place()
         self._end_lost_grants(ceded)
         work = _RoundPlan(self.lease)
         if not self.lease or not self.has_listing:
@@ -268,6 +270,16 @@ class Reconciler:
         if now_s < self._cede_at_s:
             return set()
         return {f"{PARTITION_PREFIX}{number}" for other in healthy for number in other.partitions}
+
+    def _partitions_to_leave_in_place(self) -> set[str]:
+        """Return the partitions of other members, if this member has just rejoined after losing its lease.
+
+        Its connections to the log and the ledger have probably failed too, and take longer to return.
+        """
+        if time.monotonic() >= self._rejoining_until_s:
+            return set()
+        owners = self.cache.with_prefix(self._names.owners + PARTITION_PREFIX)
+        return {PARTITION_PREFIX + number for number, entry in owners if entry.value != self._member.encode()}
 
     def _end_lost_grants(self, ceded: set[str]) -> None:
         """End grants that are ceded, whose key is gone or replaced, or whose hand-over is overdue."""

@@ -10,12 +10,15 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Callable, Sequence
+from types import SimpleNamespace
 from typing import Any, cast
 
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.platform import until
 from veltrix.adapters.etcd import rpc_pb2 as rpc
 from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, TxnResult
+from veltrix.adapters.etcd.membership import Membership
+from veltrix.adapters.etcd.names import KeyNames
 from veltrix.adapters.etcd.reconciler import Claim, Reconciler
 from veltrix.adapters.etcd.transport import LeaseGone
 from veltrix.domain.decider import NEWEST_RULES
@@ -171,3 +174,31 @@ async def test_members_exchange_clock_offsets_across_groups():
     assert json.loads(reconciler._encode_membership(set()))["clock"] == -60, (
         "a change of one second must not be published"
     )
+
+
+async def test_member_that_lost_its_lease_first_asks_only_for_partitions_without_an_owner(monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 100.0)
+    monkeypatch.setattr("veltrix.adapters.etcd.reconciler.time", clock)
+    store, names, loop = FakeEtcd(), KeyNames(FakeEtcd.prefix), asyncio.get_running_loop()
+    reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
+    owned = Entry(f"{names.owners}partition/0", b"other", 1, 1, 9)
+    reconciler.cache.apply_listing(Listing((owned,), revision=1, cluster_id=1))
+    reconciler.has_listing = True
+    for number in range(2):
+        reconciler.claim(Claim((f"partition/{number}",), loop.create_future()))
+    reconciler.lease_ended(6)
+    reconciler.lease_begun(7)
+
+    def wanted():
+        entry = store.keys.get(f"{names.members}processing/me")
+        return entry and set(Membership.decode(entry.value).partitions)
+
+    reconciler.start()
+    try:
+        await until(wanted)
+        assert wanted() == {1}
+        clock.monotonic = lambda: 200.0
+        await until(lambda: wanted() == {0, 1})
+    finally:
+        reconciler.stop()
+        reconciler.join_thread()
