@@ -34,6 +34,9 @@ BARRIER: Final = "SELECT pg_logical_emit_message(true, 'veltrix barrier', '')"
 """A commit that a former primary cannot replicate. It writes to the write-ahead log, so it waits for the
 standbys, but no table grows."""
 _RETRY_S: Final = 0.1
+_REFUSAL_KEPT_S: Final = 2.0
+"""How long one of several servers gets no login after saying that it is starting or stopping. Each refusal
+costs it a process and a TLS handshake, and a switchover waits for its shutdown."""
 _SINGLE_ADDRESS_KEPT_S: Final = 1.0
 """How long a connection to a standby is kept if there is only one address, which may move to the primary."""
 
@@ -142,6 +145,7 @@ class Logins:
         self.settings = settings
         self._session = session
         self._tasks: dict[Address, asyncio.Task[Link]] = {}
+        self._refusals: dict[Address, tuple[str, Stopwatch]] = {}
 
     async def take_primary(self, address: Address, min_recency: Recency) -> Link:
         """Return the connection to this server, if that is a primary of at least `min_recency`.
@@ -184,8 +188,17 @@ class Logins:
         await _drop_results(logins)
 
     async def _log_in(self, address: Address) -> Link:
-        async with asyncio.timeout(self.settings.login_timeout_s):
-            return await open_link(self.settings, self._session, address)
+        if address in self._refusals:
+            reason, age = self._refusals[address]
+            if age.seconds() < _REFUSAL_KEPT_S:
+                raise asyncpg.CannotConnectNowError(reason)
+        try:
+            async with asyncio.timeout(self.settings.login_timeout_s):
+                return await open_link(self.settings, self._session, address)
+        except asyncpg.CannotConnectNowError as error:
+            if len(self.settings.hosts) > 1:
+                self._refusals[address] = str(error), Stopwatch()
+            raise
 
 
 async def _drop_results(tasks: Collection[asyncio.Task[Link]]) -> None:

@@ -12,6 +12,7 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
 
+import asyncpg
 import pytest
 
 from tests.support.clock import wall_clock
@@ -116,6 +117,19 @@ async def test_pool_logs_in_to_a_standby_once_for_a_whole_election(monkeypatch):
             await pool.check()
     await pool.close()
     assert (hosts.connected, hosts.dropped) == (["standby"], 1)
+
+
+async def test_stopping_server_gets_few_logins_and_is_found_when_it_is_back(monkeypatch):
+    refuse = AsyncMock(side_effect=asyncpg.CannotConnectNowError("the database system is shutting down"))
+    monkeypatch.setattr(connections, "open_link", refuse)
+    pool = await Postgres.open(SETTINGS)
+    with pytest.raises(Unavailable, match="shutting down"):
+        await pool.check()
+    assert refuse.await_count == len(BOTH_HOSTS)
+    FakeHosts(monkeypatch, promoted_after=0)
+    await asyncio.sleep(2)
+    await pool.read(lambda _: asyncio.sleep(0))
+    await pool.close()
 
 
 async def test_slow_login_is_finished_instead_of_restarted(monkeypatch):

@@ -176,6 +176,14 @@ def test_services_start_in_order_after_kafka_and_registration_is_drained_first(h
     )
     assert re.search(".*".join(steps), log, re.DOTALL), log
 
+    states = host.run("""
+        veltrix-host call start_services
+        veltrix-host call eval '
+            hand_over_primary() { systemctl is-active veltrix@processing; }; drain' || echo "no switchover"
+        systemctl is-active veltrix@processing
+    """)
+    assert states.splitlines() == ["inactive", "no switchover", "active"]
+
 
 def test_names_survive_a_reboot_under_cloud_init(host):
     """cloud-init is installed only here, where it has no route to the outside."""
