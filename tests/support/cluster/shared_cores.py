@@ -16,6 +16,8 @@ from veltrix.ops.cluster_files.generator import TEMPLATES
 UNITS = "etc/systemd/system"
 SMALL_JVM = '[Service]\nEnvironment="JAVA_OPTIONS=-Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"\n'
 """With full JIT compilation, brokers on shared cores miss heartbeats."""
+SMALL_GO = "[Service]\nEnvironment=GOMAXPROCS=1\n"
+"""With more, Go's threads spin on the cores that the other hosts need."""
 
 
 def drop_ins():
@@ -24,7 +26,10 @@ def drop_ins():
     CPUWeight has no effect in these containers, so each unit that has one gets the equivalent Nice: the
     default weight is 100, and each step of Nice changes a process's weight by a quarter.
     """
-    files = {f"{UNITS}/veltrix-kafka.service.d/small-jvm.conf": SMALL_JVM}
+    files = {
+        f"{UNITS}/veltrix-kafka.service.d/small-jvm.conf": SMALL_JVM,
+        f"{UNITS}/veltrix-etcd.service.d/small-go.conf": SMALL_GO,
+    }
     for name in TEMPLATES.list_templates():
         source, _, _ = TEMPLATES.loader.get_source(TEMPLATES, name)
         if weight := re.search(r"^CPUWeight=(\d+)", source, re.MULTILINE):

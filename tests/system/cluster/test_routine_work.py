@@ -37,8 +37,8 @@ COMMANDS = {
 WORKS = os.environ.get("WORKS", "").split() or list(COMMANDS)
 REPEAT = int(os.environ.get("REPEAT", "1"))
 JOURNALS = ROOT / "var/bench-hosts"
-SETTLING_S = 75
-"""After a start, registration goes on reading the log for a minute."""
+SETTLING_S = 30
+"""After a start, registration goes on reading the log for about 20 s."""
 IDLE_S = 30
 """One round of the upkeep timer and of Prometheus's rules."""
 

@@ -21,6 +21,7 @@ _OPTIONS: Final = [
     ("grpc.min_reconnect_backoff_ms", 500),
     ("grpc.max_reconnect_backoff_ms", 1_000),
     ("grpc.max_receive_message_length", _MESSAGE_MAX_BYTES),
+    ("grpc.http2.bdp_probe", 0),  # measuring the bandwidth would add a ping to each small response
     ("grpc.enable_http_proxy", 0),  # etcd is on our own network, so ignore proxies of the environment
     ("grpc.use_local_subchannel_pool", 1),  # clients of one process do not share broken connections
 ]
