@@ -172,8 +172,7 @@ class Writer:
 
     def run_soon(self, statements: Sequence[Statement], done: DoneCallback) -> None:
         """Run a transaction in the thread and call `done` on the event loop, as `commit_soon` does."""
-        self._submit(lambda: self._run_all(statements), done)
-        self._checkpoint_soon()
+        self._submit_write(lambda: self._run_all(statements), done)
 
     def begin(self) -> None:
         """Open a transaction; raises `Unavailable`."""
@@ -197,8 +196,7 @@ class Writer:
 
     def commit_soon(self, done: DoneCallback) -> None:
         """COMMIT in the thread and call `done` on the event loop with the error, or None once durable."""
-        self._submit(self._commit, done)
-        self._checkpoint_soon()
+        self._submit_write(self._commit, done)
 
     async def commit(self) -> None:
         """COMMIT and return once it is durable. A cancellation takes effect after that.
@@ -234,8 +232,10 @@ class Writer:
         self.connection.close()
         self._checkpointer.close()
 
-    def _checkpoint_soon(self) -> None:
-        rows = self.connection.total_changes
+    def _submit_write(self, job: _Job, done: DoneCallback) -> None:
+        """Submit the job, and a checkpoint after it if one is due."""
+        rows = self.connection.total_changes  # read before the thread adds to it
+        self._submit(job, done)
         if rows - self._changes_at_checkpoint >= CHECKPOINT_ROWS:
             self._changes_at_checkpoint = rows
             self._checkpointing = asyncio.get_running_loop().create_future()
