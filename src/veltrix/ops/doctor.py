@@ -133,7 +133,7 @@ async def examine_all(
     if is_retired(config):
         return results
     url = options.url or await asyncio.to_thread(_registration_url, config)
-    reported_checks = {ProblemKind.CERTIFICATE, *(result.name for result in results)}
+    reported_checks = {ProblemKind.CERTIFICATE, ProblemKind.FAILOVER, *(result.name for result in results)}
     if has_data:
         reported_checks.add(ProblemKind.MAIL)
     is_serving = add(await asyncio.to_thread(_check_registration_service, url, reported_checks))
