@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from contextvars import Context
 from typing import Any, Final
 
 from veltrix.commands.progress import OffsetPoller
@@ -42,8 +43,6 @@ from veltrix.web.signatures import OperationBinder
 _log = get_logger("registration")
 
 _FINAL_RESPONSE_TIMEOUT_S: Final = 2.0
-_AWAITED_BY_BUYERS: Final = ("facts", "sweep", "heads", "due-times", "payments", "bookings", "cards")
-"""The tasks that have the same priority as requests."""
 
 
 class RegistrationService:
@@ -116,12 +115,17 @@ class RegistrationService:
         subscription = base.ports.feed.subscribe()
         await base.submitter.reserve.start()
         await base.submitter.gateway.start()
-        tasks = {
+        awaited_by_buyers = {
             "facts": self._facts.run(subscription),
             "sweep": base.submitter.gateway.sweep(),
             "heads": self._offset_polling.run(),
-            "heartbeat": base.stream_hub.send_heartbeats(),
             "due-times": base.stores.due_times.run(),
+            "payments": features.online_payments.run(),
+            "bookings": features.bookings.coordinator.work.run(),
+            "cards": features.passes.visits.work.run(),
+        }
+        tasks = {
+            "heartbeat": base.stream_hub.send_heartbeats(),
             "jobs": self.jobs.run(),
             "journal": base.journal.run(self.jobs.create_throttle),
             "erased-people": base.people.forget_erased(),
@@ -129,13 +133,10 @@ class RegistrationService:
             "order-rows": base.orders.writer.run(self.jobs.create_throttle),
             **{f"reaction-{each.name}": each.run(self.jobs.create_throttle) for each in self.reactions},
             "backlogs": self._backlogs.work.run(),
-            "payments": features.online_payments.run(),
             "provider-statements": features.online_payments.statements.work.run(),
             "payment-takeover": features.payment_takeover.work.run(),
             "unaccounted-payments": features.unaccounted.work.run(),
             "wallets": features.wallet_updates.run(),
-            "bookings": features.bookings.coordinator.work.run(),
-            "cards": features.passes.visits.work.run(),
             "draws": features.draw_worker.run(),
             "answers": features.answer_deletion.run(),
             "consents": features.mails.news_consents.run(),
@@ -158,11 +159,13 @@ class RegistrationService:
             tasks["preloading"] = self._preloader.run()
         if features.tasks.notifier is not None:
             tasks["tasks"] = features.tasks.notifier.run()
-        self._tasks = [self._start_task(name, run) for name, run in tasks.items()]
+        self._tasks = [self._start_task(name, run) for name, run in awaited_by_buyers.items()]
+        self._tasks += [self._start_task(name, run, background_context()) for name, run in tasks.items()]
         base.state.started = True
 
-    def _start_task(self, name: str, run: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        context = None if name in _AWAITED_BY_BUYERS else background_context()
+    def _start_task(
+        self, name: str, run: Coroutine[Any, Any, None], context: Context | None = None
+    ) -> asyncio.Task[None]:
         task = asyncio.create_task(run, name=f"registration/{name}", context=context)
         task.add_done_callback(self._report_failure)
         return task
