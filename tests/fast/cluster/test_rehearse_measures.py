@@ -65,7 +65,11 @@ def test_stall_is_a_period_with_pending_requests_and_no_responses(pairs, stall_s
     # For a stall after the repair, add prompt responses until 30 s, so that the gap begins after the fault.
     if pairs and pairs[-1][0] > 20:
         pairs = [*pairs, *((second, second + 0.1) for second in range(1, 30))]
-    assert longest_stall(pairs, from_s=1.0, until_s=20.0) == pytest.approx(stall_s)
+    assert longest_stall(pairs, from_s=1.0, until_s=20.0).length_s == pytest.approx(stall_s)
+
+
+def test_recovery_is_the_end_of_the_stall_even_if_the_fault_began_late():
+    assert longest_stall([(1.0, 1.1), (3.0, 3.1), (4.0, 9.0)], from_s=1.0, until_s=20.0) == (5.0, 9.0)
 
 
 def make_attempt(key: str, sent_s: float, read_s: float | None, **changes: Any) -> Attempt:
@@ -194,7 +198,6 @@ def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
     assert report.read_results(tmp_path / "kept") == results
     assert report.read_results(tmp_path / "none") == []
     (row,) = report.group_by_fault(results)
-    assert row.format_min_median_max("deciding_s") == "1.0 / 2.0 / 4.0"
     assert row.verdict == "SLOW"
     page = tmp_path / "page.md"
     page.write_text(f"before\n{BEGIN_MARKER}\nformer\n{END_MARKER}\nafter\n", encoding="utf-8")
@@ -202,7 +205,9 @@ def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
     text = page.read_text(encoding="utf-8")
     assert text.startswith("before\n")
     assert text.endswith("\nafter\n")
-    assert "| kill -9 a processing process | deciding again in ≤ 3 s | 3 | 1.0 / 2.0 / 4.0 |" in text
+    assert "| The process that decides the events is killed | 3 | 4.0 |" in text
+    assert "| passed |" in text
+    assert "| failed |" in report.markdown([*results, replace(PASSING_RESULT, audit="FAIL")], "here")
     assert "former" not in text
     report.write_markdown(tmp_path / "new.md", "alone")
     assert (tmp_path / "new.md").read_text(encoding="utf-8") == "alone\n"
@@ -229,10 +234,10 @@ def test_cpu_pressure_is_the_stalled_share_of_the_time(tmp_path, monkeypatch):
     assert pressure.share() == 0.25
 
 
-def test_every_fault_has_a_name_and_a_goal():
+def test_every_fault_has_a_name_and_a_description():
     """A fault that needs separate test hosts must also require a high-availability cluster."""
     assert len(FAULTS_BY_NAME) == len(FAULTS)
-    assert all(fault.description and fault.goal and fault.duration_s > 0 for fault in FAULTS)
+    assert all(fault.description and fault.duration_s > 0 for fault in FAULTS)
     assert {fault.name for fault in FAULTS if fault.needs_test_hosts} == {
         "host-cut",
         "host-deaf",
@@ -266,6 +271,7 @@ def test_waits_exclude_time_on_payment_provider_page():
 def test_allow_slow_forgives_only_a_missed_time_goal(tmp_path, monkeypatch, changes, exit_codes):
     make_plan(Profile.SMALL, hosts=0).write(tmp_path / "cluster.json")
     monkeypatch.setattr("veltrix.lab.rehearsal.stage.set_up_stage", lambda *_: nullcontext())
+    monkeypatch.setattr("veltrix.lab.rehearsal.rehearse.warm_up", AsyncMock())
     monkeypatch.setattr(
         "veltrix.lab.rehearsal.rehearse.rehearse", AsyncMock(return_value=replace(PASSING_RESULT, **changes))
     )

@@ -3,7 +3,6 @@ times match the manual.
 """
 
 import asyncio
-import re
 
 import pytest
 
@@ -57,12 +56,17 @@ def test_default_recovery_times_equal_the_longest_in_the_manual():
     """Update the defaults of `Recovery` when the manual's table is measured again."""
     manual = (ROOT / "docs/operators/recovery.md").read_text("utf-8")
 
-    def longest_s(faults):
-        rows = [
-            re.search(rf"^\| {re.escape(FAULTS_BY_NAME[fault].description)} \|.*", manual, re.MULTILINE)[0]
-            for fault in faults
-        ]
-        # The fourth column, "deciding again", has three times, of which the last is the longest.
-        return max(float(row.split("|")[4].split("/")[-1]) for row in rows)
+    rows = [line.strip("| ").split(" | ") for line in manual.splitlines() if line.startswith("| ")]
+    table = [dict(zip(rows[0], row, strict=True)) for row in rows if len(row) == len(rows[0])]
 
-    assert Recovery() == Recovery(longest_s(machine._PROCESS_FAULTS), longest_s(machine._NODE_FAULTS))
+    def longest_s(faults, early_failover):
+        names = [FAULTS_BY_NAME[fault].description for fault in faults]
+        return max(
+            float(row["pause"])
+            for row in table
+            if row["fault"] in names and row["early failover"] in early_failover
+        )
+
+    assert Recovery() == Recovery(
+        longest_s(machine._PROCESS_FAULTS, ["on", "off"]), longest_s(machine._NODE_FAULTS, ["off"])
+    )

@@ -18,6 +18,7 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import httpx2
 import pytest
@@ -27,7 +28,7 @@ from tests.support.cluster.console import COMMAND_S
 from tests.support.engines import unavailable
 from tests.support.observability.prometheus_server import until
 from veltrix.app.process import run_on_fast_loop
-from veltrix.lab.cluster.local import LocalCluster
+from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.cluster.plan import Profile
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME
@@ -95,6 +96,19 @@ def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, name: str):
     result = run_on_fast_loop(run_rehearsal(cluster, name, short_outage))
     assert result.kept, (result.examples, result)
     assert result.buyers > 8
+
+
+async def test_provider_listens_for_test_hosts_before_their_cluster_starts(engine_tools, monkeypatch):
+    monkeypatch.setattr(LocalCluster, "up", Mock(side_effect=ClusterError("the start was reached")))
+    with tempfile.TemporaryDirectory(prefix="veltrix-test-rehearse-", dir="/var/tmp") as directory:
+        stopped, obstacle = LocalCluster.create(Path(directory), engine_tools, Profile.HA, hosts=3)
+        if obstacle:
+            unavailable(f"network namespaces ({obstacle})")
+        try:
+            with pytest.raises(ClusterError, match="the start was reached"):
+                await run_rehearsal(stopped, "nothing", SHORT_REHEARSAL)
+        finally:
+            stopped.down()
 
 
 def read_readiness(cluster: LocalCluster) -> tuple[int, str]:

@@ -162,7 +162,7 @@ async def _run_faults(
 
     from veltrix.app.process import raise_file_limit
     from veltrix.lab.cluster.local import ClusterError
-    from veltrix.lab.rehearsal.rehearse import failed_rehearsal, fit_to_machine, rehearse
+    from veltrix.lab.rehearsal.rehearse import failed_rehearsal, fit_to_machine, rehearse, warm_up
     from veltrix.lab.rehearsal.stage import set_up_stage
 
     raise_file_limit()
@@ -170,6 +170,8 @@ async def _run_faults(
     async with set_up_stage(cluster, partial(_print_step, "start")) as stage:
         if fit_rate:
             rehearsal = await fit_to_machine(stage, rehearsal, partial(_print_step, "load"))
+        else:
+            await warm_up(stage, rehearsal, partial(_print_step, "load"))
         _print_step(
             "load", f"{rehearsal.rate_per_s:g} people a second through the API, and browsers beside them"
         )

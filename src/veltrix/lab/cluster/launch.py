@@ -131,7 +131,8 @@ class Launcher:
         command = etcd.start_command(
             self.tools, members[node.number - 1], members, self.plan.identity, generator.tls(node)
         )
-        return Launch(command, directory)
+        # With more, Go's threads spin on the cores that the other nodes need.
+        return Launch(command, directory, environment={**os.environ, "GOMAXPROCS": "1"})
 
     def _postgres(self, node: Node) -> Launch:
         server = self.generator.postgres_node(node)

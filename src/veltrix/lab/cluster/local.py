@@ -188,7 +188,7 @@ class LocalCluster:
         """Start everything that does not run, and wait until it is ready."""
         self.launcher.check()
         with self.lock():
-            self._network_up()
+            self.create_test_hosts()
             self.launcher.write_configuration()
             engines = self.plan.nodes_of(*ENGINES)
             self.start(engines)
@@ -203,7 +203,8 @@ class LocalCluster:
                 self.start(self.plan.nodes_of(*kinds))
                 self.wait_ready(self.plan.nodes_of(*kinds), on_progress)
 
-    def _network_up(self) -> None:
+    def create_test_hosts(self) -> None:
+        """Create the plan's test hosts and their network, unless they exist."""
         try:
             self.network.up()
         except NetworkError as error:
@@ -238,9 +239,8 @@ class LocalCluster:
         try:
             run_setup_commands(launch, self.registry.log(node.name))
             command = self.network.command_on_host(node.host, launch.command)
-            self.registry.start(
-                node.name, command, launch.directory, launch.environment, niceness=self.plan.niceness(node)
-            )
+            niceness = 0 if node.kind is Kind.KAFKA else self.plan.niceness(node)
+            self.registry.start(node.name, command, launch.directory, launch.environment, niceness=niceness)
             if node.kind is Kind.POSTGRES and self.plan.has_early_failover:
                 self._start_watcher(node, launch.directory)
         except (OSError, subprocess.CalledProcessError) as error:
@@ -269,6 +269,7 @@ class LocalCluster:
                 pending_text = f"{pending_text}: {reason}"
             on_progress(f"waiting for {pending_text}" if pending else "ready", len(ready), len(nodes))
             if not pending:
+                self._prioritize_brokers(nodes)
                 return
             exited = [node for node in pending if self.registry.find(node.name) is None]
             if exited or time.monotonic() > deadline_s:
@@ -284,6 +285,12 @@ class LocalCluster:
                 )
             # Slow probes mean a busy machine, whose cores the starting nodes need.
             time.sleep(min(_POLL_S + time.monotonic() - probe_began_s, _POLL_MAX_S))
+
+    def _prioritize_brokers(self, nodes: Sequence[Node]) -> None:
+        """A broker gets its priority once it is ready, because its start would starve the other nodes."""
+        for node in nodes:
+            if node.kind is Kind.KAFKA and (process := self.registry.find(node.name)):
+                process.set_niceness(self.plan.niceness(node))
 
     def _ready(self, nodes: Sequence[Node]) -> tuple[set[str], dict[str, str]]:
         """Return the names of the ready nodes, and the reasons that other nodes report for not being ready.

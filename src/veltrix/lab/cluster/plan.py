@@ -58,12 +58,12 @@ class Plan(Topology):
     def niceness(self, node: Node) -> int:
         """Return a node's CPU niceness.
 
-        The notification service gets low priority, because no request waits for it. Replicated Kafka and etcd
-        nodes get high priority, because missed heartbeats stop the whole cluster.
+        The notification service gets low priority, because no request waits for it. Replicated engines
+        get high priority, because missed heartbeats stop the whole cluster.
         """
         if node.kind is Kind.NOTIFICATION:
             return 10
-        return -7 if self.profile is Profile.HA and node.kind in (Kind.KAFKA, Kind.ETCD) else 0
+        return -7 if self.profile is Profile.HA and node.kind in ENGINES else 0
 
     def spare_ports(self, count: int) -> list[int]:
         """Return free loopback ports that no node will need when it starts."""

@@ -47,9 +47,9 @@ class Process(NamedTuple):
         return True
 
     def set_niceness(self, niceness: int) -> None:
-        """Set the CPU priority before the process has threads. Only root can raise a priority."""
+        """Set the CPU priority of the group that the process leads. Only root can raise a priority."""
         with suppress(OSError):
-            os.setpriority(os.PRIO_PROCESS, self.pid, niceness)
+            os.setpriority(os.PRIO_PGRP, self.pid, niceness)
             # With Linux autogroups, niceness applies only within a session, so set the session's too.
             PROC.joinpath(str(self.pid), "autogroup").write_text(str(niceness), encoding="ascii")
 

@@ -96,7 +96,6 @@ class Fault:
 
     name: str
     description: str
-    goal: str
     measure: Measure
     goal_s: float | None
     """The limit for the time that `measure` names."""
@@ -305,13 +304,10 @@ def _switch_over(context: FaultContext, leader: Node, target: Node) -> None:
         raise ClusterError(f"{leader.name} did not switch over: {error}") from error
 
 
-_ONE_WAY_CUT_GOAL: Final = "deciding again in ≤ 25 s"
-
 FAULTS: Final[tuple[Fault, ...]] = (
     Fault(
         "nothing",
-        "nothing, for comparison: what this machine itself does",
-        "none",
+        "None (the control)",
         Measure.DECIDING,
         goal_s=None,
         duration_s=10.0,
@@ -320,8 +316,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "processing-kill",
-        "kill -9 a processing process",
-        "deciding again in ≤ 3 s",
+        "The process that decides the events is killed",
         Measure.DECIDING,
         goal_s=3.0,
         duration_s=10.0,
@@ -330,8 +325,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "processing-stop",
-        "stop a processing process gracefully, as in an update",
-        "handed over in ≤ 1 s",
+        "The process that decides the events is stopped, as in an update",
         Measure.DECIDING,
         goal_s=1.0,
         duration_s=10.0,
@@ -340,8 +334,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "processing-pause",
-        "pause a processing process past its lease, resume it",
-        "another decides; it is fenced",
+        "The process that decides the events hangs for 10 s",
         Measure.DECIDING,
         goal_s=3.0,
         duration_s=10.0,
@@ -350,8 +343,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "processing-slow",
-        "let a processing process run a tenth of the time",
-        "handed over in ≤ 5 s",
+        "The process that decides the events gets a tenth of a core",
         Measure.HAND_OVER,
         goal_s=5.0,
         duration_s=12.0,
@@ -360,8 +352,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "registration-kill",
-        "kill -9 a registration process",
-        "intake goes on",
+        "A web process is killed",
         Measure.INTAKE,
         goal_s=1.0,
         duration_s=10.0,
@@ -371,8 +362,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "kafka-leader-kill",
-        "kill -9 the Kafka leader",
-        "appends again in ≤ 4 s",
+        "The Kafka leader is killed",
         Measure.INTAKE,
         goal_s=4.0,
         duration_s=10.0,
@@ -382,8 +372,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "postgres-primary-kill",
-        "kill -9 the PostgreSQL primary's postmaster",
-        "deciding again in ≤ 4 s; intake goes on",
+        "The PostgreSQL primary is killed, but not its Patroni",
         Measure.DECIDING,
         goal_s=4.0,
         duration_s=10.0,
@@ -392,8 +381,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "postgres-node-kill",
-        "kill -9 the PostgreSQL primary's whole node",
-        "deciding again in ≤ 22 s; intake goes on",
+        "The PostgreSQL primary and its Patroni are killed",
         Measure.DECIDING,
         goal_s=22.0,
         duration_s=30.0,
@@ -403,8 +391,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "etcd-leader-kill",
-        "kill -9 the etcd leader",
-        "no visible pause in deciding",
+        "The etcd leader is killed",
         Measure.DECIDING,
         goal_s=1.0,
         duration_s=10.0,
@@ -414,8 +401,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "etcd-leader-and-processing-kill",
-        "kill -9 the etcd leader and a processing process",
-        "deciding again in ≤ 4.5 s",
+        "The etcd leader and the process that decides the events are killed",
         Measure.DECIDING,
         goal_s=4.5,
         duration_s=10.0,
@@ -425,8 +411,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "etcd-down",
-        "all of etcd down for 30 s",
-        "deciding goes on",
+        "All of etcd is down for 30 s",
         Measure.DECIDING,
         goal_s=1.0,
         duration_s=30.0,
@@ -435,8 +420,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "disk-slow",
-        f"delay each fsync of the PostgreSQL primary by {_FSYNC_DELAY_MS} ms",
-        "no partition moves",
+        f"The primary's disk needs {_FSYNC_DELAY_MS} ms more for each fsync",
         Measure.HAND_OVER,
         goal_s=0.0,
         duration_s=10.0,
@@ -448,8 +432,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "host-cut",
-        "cut off the host that holds the leaders of all three engines",
-        "deciding again in ≤ 25 s",
+        "The leaders' host falls silent",
         Measure.DECIDING,
         goal_s=25.0,
         duration_s=35.0,
@@ -461,8 +444,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "host-deaf",
-        "drop that host's incoming packets",
-        _ONE_WAY_CUT_GOAL,
+        "The leaders' host receives no packets",
         Measure.DECIDING,
         goal_s=25.0,
         duration_s=35.0,
@@ -474,8 +456,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "host-mute",
-        "drop that host's outgoing packets",
-        _ONE_WAY_CUT_GOAL,
+        "The leaders' host cannot send packets",
         Measure.DECIDING,
         goal_s=25.0,
         duration_s=35.0,
@@ -487,8 +468,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "host-slow",
-        f"delay that host's packets by {_PACKET_DELAY_MS} ms each way",
-        "no partition moves",
+        f"The network of the leaders' host is {_PACKET_DELAY_MS} ms slower each way",
         Measure.HAND_OVER,
         goal_s=0.0,
         duration_s=10.0,
@@ -501,8 +481,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "processing-down",
-        "all processing processes down for 30 s",
-        "intake goes on; the backlog is decided in order",
+        "Processing is down for 30 s",
         Measure.INTAKE,
         goal_s=1.0,
         duration_s=30.0,
@@ -511,8 +490,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "processing-long-down",
-        "all processing processes down for 7 minutes, while people pay and cancel",
-        "intake goes on; what was begun is finished",
+        "Processing is down for 7 minutes, while people pay and cancel",
         Measure.INTAKE,
         goal_s=1.0,
         duration_s=420.0,
@@ -522,8 +500,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "provider-down",
-        "the payment provider down for 6 minutes, while people pay and cancel",
-        "deciding goes on; tickets and refunds follow",
+        "The payment provider is down for 6 minutes, while people pay and cancel",
         Measure.DECIDING,
         goal_s=1.0,
         duration_s=360.0,
@@ -534,8 +511,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "everything-kill",
-        "kill -9 everything at once, start it again",
-        "continues where it was",
+        "Everything is killed at once, and started again",
         Measure.DECIDING,
         goal_s=None,
         duration_s=1.0,

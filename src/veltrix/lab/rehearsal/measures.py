@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
 from veltrix.lab.invariants.history import History
 from veltrix.lab.load.client import ClientError, HttpClient, Target
@@ -28,6 +28,11 @@ _METRIC_LINE: Final = re.compile(
 
 RequestTimes = tuple[float, float]
 """When a request was sent and when it was answered, in seconds of the monotonic clock."""
+
+
+class Stall(NamedTuple):
+    length_s: float
+    ended_s: float
 
 
 def decision_times(history: History) -> list[RequestTimes]:
@@ -64,8 +69,8 @@ def acceptance_times(history: History) -> list[RequestTimes]:
     return pairs
 
 
-def longest_stall(pairs: Iterable[RequestTimes], from_s: float, until_s: float) -> float:
-    """Return the length of the longest stall that overlaps `from_s` to `until_s`; 0 if below `STALL_MIN_S`.
+def longest_stall(pairs: Iterable[RequestTimes], from_s: float, until_s: float) -> Stall:
+    """Return the longest stall that overlaps `from_s` to `until_s`; an empty one if below `STALL_MIN_S`.
 
     For example, responses arrive at 1 s and 9 s. If the second request was sent at 6 s, the stall lasts 3 s,
     because nobody waited before that. Time before `from_s` does not count.
@@ -77,14 +82,16 @@ def longest_stall(pairs: Iterable[RequestTimes], from_s: float, until_s: float) 
     for index in reversed(range(len(answered_and_sent))):
         earliest_sent_s = min(earliest_sent_s, answered_and_sent[index][1])
         waiting_since_s[index] = earliest_sent_s
-    longest_s = 0.0
+    longest = Stall(0.0, from_s)
     for index in range(1, len(answered_and_sent)):
         previous_response_s = answered_and_sent[index - 1][0]
         response_s = answered_and_sent[index][0]
         if response_s <= from_s or previous_response_s >= until_s:
             continue
-        longest_s = max(longest_s, response_s - max(previous_response_s, from_s, waiting_since_s[index]))
-    return longest_s if longest_s >= STALL_MIN_S else 0.0
+        length_s = response_s - max(previous_response_s, from_s, waiting_since_s[index])
+        if length_s >= STALL_MIN_S:
+            longest = max(longest, Stall(length_s, response_s))
+    return longest
 
 
 @dataclass(frozen=True, slots=True)

@@ -95,16 +95,25 @@ class _StartCounter:
         """Ignore the progress."""
 
 
+async def warm_up(stage: Stage, rehearsal: Rehearsal, report_status: StatusCallback) -> None:
+    """Run the load without a fault, so that the first measurement does not include the cluster's start."""
+    report_status("Warming up")
+    for rate_per_s in (rehearsal.rate_per_s / 2, rehearsal.rate_per_s):
+        await _trial(stage, rehearsal, rate_per_s)
+
+
 async def fit_to_machine(stage: Stage, rehearsal: Rehearsal, report_status: StatusCallback) -> Rehearsal:
     """Warm the cluster up, and return the rehearsal with a rate that this machine holds."""
-
-    async def trial(rate_per_s: float) -> float:
-        short = replace(rehearsal, rate_per_s=rate_per_s, warm_up_s=0, cool_down_s=0)
-        loads, browser_loads = await _start_loads(stage, FAULTS_BY_NAME["nothing"], short, _StartCounter())
-        await asyncio.gather(*loads, *browser_loads)
-        return max(longest_wait_s(load.result().visits) for load in browser_loads)
-
+    trial = partial(_trial, stage, rehearsal)
     return replace(rehearsal, rate_per_s=await fit_rate(rehearsal.rate_per_s, trial, report_status))
+
+
+async def _trial(stage: Stage, rehearsal: Rehearsal, rate_per_s: float) -> float:
+    """Run a short load without a fault, and return the longest wait."""
+    short = replace(rehearsal, rate_per_s=rate_per_s, warm_up_s=0, cool_down_s=0)
+    loads, browser_loads = await _start_loads(stage, FAULTS_BY_NAME["nothing"], short, _StartCounter())
+    await asyncio.gather(*loads, *browser_loads)
+    return max(longest_wait_s(load.result().visits) for load in browser_loads)
 
 
 async def rehearse(
@@ -307,8 +316,8 @@ def _evaluate(
     from_s, until_s = timeline.injection_started_s, timeline.healing_started_s
     if fault.goal_s is None:
         until_s = timeline.healing_ended_s
-    decision_stalls_s = [longest_stall(decision_times(history), from_s, until_s) for history in histories]
-    intake_stalls_s = [longest_stall(acceptance_times(history), from_s, until_s) for history in histories]
+    decision_stalls = [longest_stall(decision_times(history), from_s, until_s) for history in histories]
+    intake_stalls = [longest_stall(acceptance_times(history), from_s, until_s) for history in histories]
     offset_stalls_s = [
         context.offsets.longest_pause_s(partition, from_s, until_s) for partition in context.partitions
     ]
@@ -321,21 +330,21 @@ def _evaluate(
     evidence, violations = fencing_evidence(context, timeline)
     violations += [timeline.restart_error] if timeline.restart_error else []
     hand_over_s = context.offsets.hand_over_s(from_s, until_s)
-    recovery_s = hand_over_s if fault.measure is Measure.HAND_OVER else max(decision_stalls_s)
+    recovered_s = from_s + hand_over_s if fault.measure is Measure.HAND_OVER else max(decision_stalls).ended_s
     return Result(
         fault=fault.name,
         journeys=len(visits),
         longest_wait_s=longest_wait_s(visits),
         after_recovery_s=wait_after_s(
-            visits, timeline.healing_ended_s if fault.recovers_only_when_healed else from_s + recovery_s
+            visits, timeline.healing_ended_s if fault.recovers_only_when_healed else recovered_s
         ),
         hand_over_s=hand_over_s,
-        deciding_s=max(decision_stalls_s, default=0.0),
-        intake_s=max(intake_stalls_s, default=0.0),
+        deciding_s=max(decision_stalls).length_s,
+        intake_s=max(intake_stalls).length_s,
         offsets_s=max(offset_stalls_s, default=0.0),
         measure=fault.measure,
         goal_s=fault.goal_s,
-        stalled_events=sum(pause_s > 0 for pause_s in decision_stalls_s),
+        stalled_events=sum(stall.length_s > 0 for stall in decision_stalls),
         answered_after_s=max(0.0, last_decision_s - timeline.healing_ended_s),
         ready_after_s=timeline.ready_s - timeline.healing_ended_s,
         people=sum(report.people for report in reports),

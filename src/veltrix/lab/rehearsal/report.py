@@ -13,7 +13,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, field
 from itertools import product
 from pathlib import Path
-from statistics import median
 from typing import Any, Final
 
 from rich.box import SIMPLE_HEAD
@@ -141,15 +140,6 @@ class Row:
     has_early_failover: bool
     results: Sequence[Result]
 
-    def format_min_median_max(self, name: str) -> str:
-        """Format the minimum, median and maximum of the result field `name`."""
-        values = sorted(getattr(result, name) for result in self.results if not result.error)
-        if not values:
-            return "-"
-        if len(values) == 1:
-            return f"{values[0]:.1f}"
-        return f"{values[0]:.1f} / {median(values):.1f} / {values[-1]:.1f}"
-
     @property
     def pause_s(self) -> float:
         """The worst `pause_s` of the results."""
@@ -247,11 +237,11 @@ def markdown(results: Sequence[Result], remark: str) -> str:
     """Return the table for docs/operators/recovery.md."""
     commands = sum(result.commands for result in results)
     columns = (
-        "fault", "goal", "n", "deciding again", "the goal's time", "error pages", "lost orders",
-        "longest wait", "after recovery", "early failover", "CPU pressure", "verdict",
+        "fault", "runs", "pause", "error pages", "lost orders", "longest wait", "after recovery",
+        "early failover", "CPU pressure", "checks",
     )  # fmt: skip
     caption = (
-        f"Measured on {remark}. Times are seconds: the worst, or minimum / median / maximum. "
+        f"Measured on {remark}. Times are in seconds, and the worst of the runs. "
         f"{len(results)} rehearsals, {commands:,} API commands, "
         f"{sum(result.journeys for result in results):,} browsers."
     )
@@ -263,10 +253,10 @@ def markdown(results: Sequence[Result], remark: str) -> str:
         "|---" * len(columns) + "|",
     ]
     for row in group_by_fault(results):
-        fault = FAULTS_BY_NAME[row.fault]
-        times = (row.format_min_median_max("deciding_s"), f"{row.pause_s:.1f}")
-        cells = [fault.description, fault.goal, str(len(row.results)), *times]
-        cells += [*row.user_impact_cells(), *row.condition_cells(), row.violations or row.verdict]
+        pause_s = max(result.deciding_s for result in row.results)
+        checks = row.violations or ("failed" if row.verdict == "FAIL" else "passed")
+        cells = [FAULTS_BY_NAME[row.fault].description, str(len(row.results)), f"{pause_s:.1f}"]
+        cells += [*row.user_impact_cells(), *row.condition_cells(), checks]
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join([*lines, END_MARKER])
 

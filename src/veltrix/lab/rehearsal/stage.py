@@ -51,6 +51,7 @@ async def set_up_stage(
     nodes = cluster.plan.nodes_of(Kind.REGISTRATION)
     async with AsyncExitStack() as stack:
         stack.callback(cluster.end_rehearsal)
+        cluster.create_test_hosts()  # the provider listens at the test hosts' gateway
         url = _start_load_balancer(cluster)
         client = await stack.enter_async_context(httpx2.AsyncClient(trust_env=False))
         provider = await stack.enter_async_context(
