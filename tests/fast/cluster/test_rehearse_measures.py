@@ -206,8 +206,8 @@ def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
     assert text.startswith("before\n")
     assert text.endswith("\nafter\n")
     assert "| The process that decides the events is killed | 3 | 4.0 |" in text
-    assert "| passed |" in text
-    assert "| failed |" in report.markdown([*results, replace(PASSING_RESULT, audit="FAIL")], "here")
+    assert "| SLOW |" in text
+    assert "| FAIL |" in report.markdown([*results, replace(PASSING_RESULT, audit="FAIL")], "here")
     assert "former" not in text
     report.write_markdown(tmp_path / "new.md", "alone")
     assert (tmp_path / "new.md").read_text(encoding="utf-8") == "alone\n"

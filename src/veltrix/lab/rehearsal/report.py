@@ -238,7 +238,7 @@ def markdown(results: Sequence[Result], remark: str) -> str:
     commands = sum(result.commands for result in results)
     columns = (
         "fault", "runs", "pause", "error pages", "lost orders", "longest wait", "after recovery",
-        "early failover", "CPU pressure", "checks",
+        "early failover", "CPU pressure", "verdict",
     )  # fmt: skip
     caption = (
         f"Measured on {remark}. Times are in seconds, and the worst of the runs. "
@@ -254,9 +254,8 @@ def markdown(results: Sequence[Result], remark: str) -> str:
     ]
     for row in group_by_fault(results):
         pause_s = max(result.deciding_s for result in row.results)
-        checks = row.violations or ("failed" if row.verdict == "FAIL" else "passed")
         cells = [FAULTS_BY_NAME[row.fault].description, str(len(row.results)), f"{pause_s:.1f}"]
-        cells += [*row.user_impact_cells(), *row.condition_cells(), checks]
+        cells += [*row.user_impact_cells(), *row.condition_cells(), row.violations or row.verdict]
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join([*lines, END_MARKER])
 
