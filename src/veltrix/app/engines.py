@@ -18,7 +18,6 @@ from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator, EtcdSettings
 from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.kafka import KafkaFeed, KafkaLog, KafkaSettings
 from veltrix.adapters.kafka.appender import QUEUE_MAX_BYTES, QUEUE_MAX_RECORDS
-from veltrix.adapters.kafka.settings import SEEKING_FETCH_WAIT_MS, SEQUENTIAL_FETCH_WAIT_MS
 from veltrix.adapters.kafka.statistics import KafkaMeters
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.adapters.master_key import derive, read_master_key
@@ -65,7 +64,6 @@ def _revealed(secret: Secret | None) -> str | None:
 def kafka_settings(config: Config, name: str, meters: KafkaMeters | None = None) -> KafkaSettings:
     """Kafka connection settings for the client named `name`."""
     kafka = config.kafka
-    reads_in_sequence = name == f"veltrix-{ServiceKind.PROCESSING}"
     return KafkaSettings(
         kafka.bootstrap_servers,
         security=cast(Literal["plaintext", "tls", "sasl", "sasl+tls"], kafka.security),
@@ -79,7 +77,6 @@ def kafka_settings(config: Config, name: str, meters: KafkaMeters | None = None)
         client_id=name,
         delivery_timeout_s=kafka.delivery_timeout_s,
         min_insync=kafka.min_insync,
-        fetch_wait_ms=SEQUENTIAL_FETCH_WAIT_MS if reads_in_sequence else SEEKING_FETCH_WAIT_MS,
         meters=meters,
     )
 

@@ -32,7 +32,7 @@ _GAP_PROBE_DELAY_S: Final = 1.0
 """How long to wait for records before checking whether their offsets have messages at all."""
 _BOUNDS_CACHE_S: Final = 2.0
 """How long after a partition's last read its cached bounds are still used."""
-_IDLE_TIMEOUT_S: Final = 10.0
+_IDLE_TIMEOUT_S: Final = 60.0
 _GAP_RETRIES_MAX: Final = 3
 """How often a gap is fetched again before checking whether its offsets have messages at all."""
 

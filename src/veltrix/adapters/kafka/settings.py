@@ -16,9 +16,6 @@ from veltrix.domain import limits
 MESSAGE_MAX_BYTES: Final = limits.READ_BATCH_MAX_BYTES + 64 * 1024
 """The largest value of a record, plus headers and Kafka's framing."""
 READ_AHEAD_KIB: Final = 16 * 1024
-SEEKING_FETCH_WAIT_MS: Final = 100
-SEQUENTIAL_FETCH_WAIT_MS: Final = 350
-"""For a process that stays at the log's end, whose empty fetches are most of an idle broker's work."""
 
 Config = dict[str, Any]
 
@@ -40,8 +37,6 @@ class KafkaSettings:
     delivery_timeout_s: float = 10.0
     min_insync: int = 1
     """Brokers that must have a command before it is acknowledged."""
-    fetch_wait_ms: int = SEEKING_FETCH_WAIT_MS
-    """How long a broker holds a fetch at the log's end. A read at another offset waits for that fetch."""
     meters: KafkaMeters | None = field(default=None, repr=False, compare=False)
     """Receives the statistics of the clients."""
 
@@ -146,7 +141,7 @@ def consumer_config(settings: KafkaSettings) -> Config:
         "auto.offset.reset": "error",
         "isolation.level": "read_uncommitted",  # there are no transactions: the end is the high watermark
         "enable.partition.eof": False,
-        "fetch.wait.max.ms": settings.fetch_wait_ms,
+        "fetch.wait.max.ms": 100,  # a new assignment waits for the running fetch
         "fetch.min.bytes": 1,
         "fetch.message.max.bytes": limits.READ_BATCH_MAX_BYTES,
         "fetch.max.bytes": 4 * limits.READ_BATCH_MAX_BYTES,
