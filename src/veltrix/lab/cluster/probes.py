@@ -106,10 +106,13 @@ def _json(body: bytes) -> Any:
 
 
 def _probe_etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
-    """Probe an etcd member, which is healthy while it can reach a majority."""
+    """Probe an etcd member, which is healthy while it can reach a majority.
+
+    A new cluster agrees on its version a little later, and Patroni exits if it asks before.
+    """
     endpoint = node.endpoint("client")
     metrics = _get(endpoint, "/health", tls) and _get(endpoint, "/metrics", tls)
-    if not metrics:
+    if not metrics or b"not_decided" in _get(endpoint, "/version", tls):
         return NO_RESPONSE
     is_leader = b"etcd_server_is_leader 1" in metrics.splitlines()
     return ProbeResult(True, "leader" if is_leader else "follower", is_leader)
