@@ -15,7 +15,7 @@ from typing import Final
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from veltrix.adapters.kafka.errors import is_consumer_group_error
-from veltrix.adapters.kafka.settings import FOLLOW_LEADERS, KafkaSettings, consumer_config
+from veltrix.adapters.kafka.settings import KafkaSettings, consumer_config
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.encoding.wire import WireError, decode_fact
 from veltrix.ports.errors import Unavailable
@@ -90,7 +90,6 @@ async def published_facts(settings: KafkaSettings, partition: int, after_seq: in
 def _create_consumer(settings: KafkaSettings) -> Consumer:
     return Consumer(
         consumer_config(settings)
-        | FOLLOW_LEADERS
         | {
             "log_level": _LOG_LEVEL_CRITICAL,
             "enable.partition.eof": True,

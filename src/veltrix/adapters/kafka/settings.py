@@ -6,6 +6,7 @@ defaults.
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, Literal
@@ -57,11 +58,12 @@ class KafkaSettings:
 
 
 _PROTOCOLS: Final = {"plaintext": "PLAINTEXT", "tls": "SSL", "sasl": "SASL_PLAINTEXT", "sasl+tls": "SASL_SSL"}
-_SOCKET_TIMEOUT_MS: Final = 2_000
-"""A little longer than the brokers of a generated cluster take to miss one of them."""
-FOLLOW_LEADERS: Final = {"topic.metadata.refresh.interval.ms": 1_000, "metadata.max.age.ms": 90_000}
-"""For a client that is often idle. It would otherwise miss a silent broker only with its next request, and
-the timeouts of an order's command, reply and facts would add up."""
+_SOCKET_TIMEOUT_MS: Final = 3_000
+_CONNECT_TIMEOUT_MS: Final = 10_000
+"""After the loss of a broker, many clients connect to the others at once. A broker also computes the TLS
+handshakes that clients have abandoned, so early retries would overload it for good."""
+_LEADER_REFRESH_MS: Final = 1_000
+"""Clients leave a silent broker when they learn of its successor, without waiting for a timeout."""
 _LINGER_MS: Final = 0.2
 """Just long enough that records produced together share a request, instead of each waking librdkafka.
 
@@ -78,12 +80,13 @@ def client_config(settings: KafkaSettings) -> Config:
         "socket.keepalive.enable": True,
         "socket.nagle.disable": True,
         "socket.timeout.ms": _SOCKET_TIMEOUT_MS,
-        "socket.connection.setup.timeout.ms": 2_000,
+        "socket.connection.setup.timeout.ms": _CONNECT_TIMEOUT_MS,
         "reconnect.backoff.ms": 50,
         "reconnect.backoff.max.ms": 500,
         "retry.backoff.ms": 50,
         "retry.backoff.max.ms": 250,
-        "topic.metadata.refresh.interval.ms": 30_000,
+        "topic.metadata.refresh.interval.ms": _LEADER_REFRESH_MS,
+        "metadata.max.age.ms": 90_000,
         "topic.metadata.refresh.fast.interval.ms": 100,
         "allow.auto.create.topics": False,
         "enable.metrics.push": False,
@@ -108,7 +111,6 @@ def client_config(settings: KafkaSettings) -> Config:
 def durable_producer_config(settings: KafkaSettings) -> Config:
     """Configure a producer whose acknowledged messages are on every in-sync replica, once and in order."""
     return client_config(settings) | {
-        **FOLLOW_LEADERS,
         "acks": "all",
         "enable.idempotence": True,
         "message.timeout.ms": max(1, round(settings.delivery_timeout_s * 1000)),
@@ -122,7 +124,6 @@ def durable_producer_config(settings: KafkaSettings) -> Config:
 def best_effort_producer_config(settings: KafkaSettings) -> Config:
     """Configure a producer for which one replica is enough, and which drops delayed messages."""
     return client_config(settings) | {
-        **FOLLOW_LEADERS,
         "acks": 1,
         "message.timeout.ms": 2_000,
         "message.max.bytes": MESSAGE_MAX_BYTES,
@@ -135,7 +136,8 @@ def best_effort_producer_config(settings: KafkaSettings) -> Config:
 def consumer_config(settings: KafkaSettings) -> Config:
     """Configure a consumer with explicit partitions and offsets: no group, commits or default offset."""
     return client_config(settings) | {
-        "group.id": f"{settings.client_id}-no-group",  # required, but never joined
+        # Never joined. A client still connects to its group's coordinator, which the name selects.
+        "group.id": f"{settings.client_id}-no-group-{os.getpid()}",
         "enable.auto.commit": False,
         "enable.auto.offset.store": False,
         "auto.offset.reset": "error",

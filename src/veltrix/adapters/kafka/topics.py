@@ -43,7 +43,7 @@ from veltrix.ports.errors import Mismatch, PortError, Unavailable
 _REQUEST_TIMEOUT_S: Final = 10.0
 _SHORT_TIMEOUT_S: Final = 1.0
 _OFFSETS_RETRY_TIMEOUT_S: Final = 3.0
-_REPLACE_INTERVAL_S: Final = 5.0
+_REPLACE_INTERVAL_S: Final = 15.0
 _TIMEOUT_CODES: Final = (KafkaError._TIMED_OUT, KafkaError._TIMED_OUT_QUEUE, KafkaError._ALL_BROKERS_DOWN)
 _STALE_METADATA_CODES: Final = (KafkaError._UNKNOWN_PARTITION, KafkaError._UNKNOWN_TOPIC)
 _LOG_LEVEL_CRITICAL: Final = 2  # the admin client's log is never polled, and failures are raised
@@ -340,11 +340,9 @@ class Admin:
     async def bounds(self, name: str, number: int) -> tuple[int, int]:
         """Request a partition's (first, next) offsets from its leader.
 
-        A client caches an unreachable leader for up to 30 s. So after a timeout the client is replaced by a
-        new one, which looks up the leader again. Replacements are rate-limited, because they burden brokers
-        that are already slow. After an error response the client looks up the leader by itself, with two
-        exceptions. A partition that a starting or fenced broker did not know stays unknown until the metadata
-        is refreshed. And a client that lost all connections may never reconnect, so it is replaced too.
+        A partition that a starting or fenced broker did not know stays unknown until the metadata is
+        refreshed. A client that lost all connections may never reconnect, so it is replaced after two failed
+        attempts. Replacements are rate-limited, because they burden brokers that are already slow.
 
         Requests are serialized. The library would queue them anyway, but in busy threads that slow down the
         event loop.
@@ -381,6 +379,7 @@ class Admin:
                 else:
                     if bounds is not None and bounds[1] >= 0:  # None: no answer in time
                         return bounds
+            else:
                 if monotonic() - self._replaced_s > _REPLACE_INTERVAL_S:
                     self._offset_client, self._replaced_s = None, monotonic()
         raise failure

@@ -69,7 +69,7 @@ def properties(node: KafkaNode, nodes: Sequence[KafkaNode]) -> dict[str, str]:
         # All clients reconnect at once to a node that comes back. With a full backlog they wait 1 s, 2 s …
         "socket.listen.backlog.size": "1024",
         # A node shares its machine, and nobody stores offsets or transactions in Kafka.
-        "offsets.topic.num.partitions": "1",
+        "offsets.topic.num.partitions": replicas,  # spreads the connections to group coordinators
         "transaction.state.log.num.partitions": "1",
         "metadata.max.idle.interval.ms": "10000",  # all nodes write and apply each empty record
         "num.network.threads": "2",

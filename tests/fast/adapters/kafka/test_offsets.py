@@ -17,7 +17,7 @@ from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 
 class _Client:
-    """A fake consumer that keeps the leader it knew at creation, as librdkafka does.
+    """A fake consumer that can be stuck for good.
 
     The first `failing_count` instances raise `error`. An `outdated` instance knows no partition until its
     metadata is refreshed.
@@ -56,15 +56,18 @@ def clients(monkeypatch: pytest.MonkeyPatch) -> type[_Client]:
     return FakeConsumer
 
 
-async def test_client_is_replaced_when_leader_times_out(clients: type[_Client]) -> None:
-    """A client does not refresh its metadata after a timeout."""
+async def test_client_is_replaced_only_after_two_timeouts(clients: type[_Client]) -> None:
+    """After one timeout, the broker may only be busy with the handshakes of other clients."""
     clients.failing_count = 1
     admin = topics.Admin(KafkaSettings(("127.0.0.1:1",)))
+    with pytest.raises(Unavailable):
+        await admin.offsets("veltrix.commands", [0], end=True)
+    assert len(clients.instances) == 1
     assert await admin.offsets("veltrix.commands", [0, 1], end=True) == {0: 7, 1: 7}
     assert len(clients.instances) == 2, "the second client is kept"
 
 
-async def test_second_timeout_raises_unavailable_and_delays_next_client(
+async def test_replacements_are_rate_limited(
     clients: type[_Client], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A new client for every query would overload a cluster that is only slow."""
@@ -76,7 +79,9 @@ async def test_second_timeout_raises_unavailable_and_delays_next_client(
     results = await asyncio.gather(*queries, return_exceptions=True)
     assert {type(result) for result in results} == {Unavailable}
     assert len(clients.instances) == 2
-    now_s += 10
+    now_s += 20
+    with pytest.raises(Unavailable):
+        await admin.offsets("veltrix.commands", [0], end=False)
     assert await admin.offsets("veltrix.commands", [0], end=False) == {0: 3}
 
 
