@@ -45,7 +45,11 @@ _SHORT_TIMEOUT_S: Final = 1.0
 _OFFSETS_RETRY_TIMEOUT_S: Final = 3.0
 _REPLACE_INTERVAL_S: Final = 15.0
 _TIMEOUT_CODES: Final = (KafkaError._TIMED_OUT, KafkaError._TIMED_OUT_QUEUE, KafkaError._ALL_BROKERS_DOWN)
-_STALE_METADATA_CODES: Final = (KafkaError._UNKNOWN_PARTITION, KafkaError._UNKNOWN_TOPIC)
+_STALE_METADATA_CODES: Final = (
+    KafkaError._UNKNOWN_PARTITION,
+    KafkaError._UNKNOWN_TOPIC,
+    KafkaError.NOT_LEADER_FOR_PARTITION,
+)
 _LOG_LEVEL_CRITICAL: Final = 2  # the admin client's log is never polled, and failures are raised
 _LEADER_POLL_S: Final = 0.05
 _FACT_RETENTION_DAYS: Final = 7
@@ -340,8 +344,8 @@ class Admin:
     async def bounds(self, name: str, number: int) -> tuple[int, int]:
         """Request a partition's (first, next) offsets from its leader.
 
-        A partition that a starting or fenced broker did not know stays unknown until the metadata is
-        refreshed. A client that lost all connections may never reconnect, so it is replaced after two failed
+        The metadata is refreshed if the leader has moved, or if a starting or fenced broker did not know the
+        partition. A client that lost all connections may never reconnect, so it is replaced after two failed
         attempts. Replacements are rate-limited, because they burden brokers that are already slow.
 
         Requests are serialized. The library would queue them anyway, but in busy threads that slow down the

@@ -27,6 +27,7 @@ class _Client:
     failing_count: int
     error = KafkaError._TIMED_OUT
     outdated = False
+    outdated_error = KafkaError._UNKNOWN_PARTITION
     stays_outdated = False
 
     def __init__(self, config: dict[str, Any]) -> None:
@@ -38,7 +39,7 @@ class _Client:
 
     def get_watermark_offsets(self, partition: Any, timeout: float) -> tuple[int, int]:
         if self.outdated:
-            raise KafkaException(KafkaError(KafkaError._UNKNOWN_PARTITION))
+            raise KafkaException(KafkaError(self.outdated_error))
         if self.number < self.failing_count:
             raise KafkaException(KafkaError(self.error))
         return 3, 7
@@ -95,8 +96,10 @@ async def test_client_is_kept_after_transport_error(clients: type[_Client]) -> N
     assert len(clients.instances) == 1
 
 
-async def test_unknown_partition_triggers_metadata_refresh(clients: type[_Client]) -> None:
-    """A broker that has just started may not know every partition yet."""
+@pytest.mark.parametrize("error", [KafkaError._UNKNOWN_PARTITION, KafkaError.NOT_LEADER_FOR_PARTITION])
+async def test_outdated_metadata_is_refreshed(clients: type[_Client], error: int) -> None:
+    """A broker that has just started may not know every partition yet, and later takes its own back."""
+    clients.outdated_error = error
     clients.outdated = True
     admin = topics.Admin(KafkaSettings(("127.0.0.1:1",)))
     assert await admin.offsets("veltrix.commands", [5], end=True) == {5: 7}
