@@ -256,8 +256,8 @@ class Recovery:
     The defaults are the published times of docs/operators/recovery.md.
     """
 
-    process_s: float = 4.8
-    node_s: float = 27.1
+    process_s: float = 5.3
+    node_s: float = 27.3
     is_process_rehearsed: bool = False
     is_node_rehearsed: bool = False
 

@@ -154,7 +154,7 @@ def test_cluster_options_are_extrapolated_and_not_saved(run_in_process, measurem
         json.loads(run_in_process(*PLAN_COMMAND, *options, "--json").stdout)
         for options in (cluster_options, ())
     )
-    assert (larger["setup"]["http_processes"], larger["failure"]["node_s"]) == (16, 27.1)
+    assert (larger["setup"]["http_processes"], larger["failure"]["node_s"]) == (16, 27.3)
     assert baseline["setup"]["cores"] == 2
     assert baseline["is_extrapolated"] is False
     assert baseline["holds"] is True

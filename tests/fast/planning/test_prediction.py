@@ -181,7 +181,7 @@ def test_only_a_cluster_has_a_recovery_time_for_a_node_failure():
         predict(RUSH, CALIBRATION, replace(SETUP, is_cluster=flag)).failure for flag in (False, True)
     )
     assert (single.process_s, single.node_s, single.waiting) == (3.0, None, 100_000)
-    assert (cluster.process_s, cluster.node_s) == (4.8, 27.1)
+    assert (cluster.process_s, cluster.node_s) == (5.3, 27.3)
 
 
 def test_the_pattern_of_an_earlier_sale_is_that_of_its_busiest_hour():
