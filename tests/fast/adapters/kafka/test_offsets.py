@@ -68,9 +68,7 @@ async def test_client_is_replaced_only_after_two_timeouts(clients: type[_Client]
     assert len(clients.instances) == 2, "the second client is kept"
 
 
-async def test_replacements_are_rate_limited(
-    clients: type[_Client], monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_replacements_are_rate_limited(clients: type[_Client], monkeypatch: pytest.MonkeyPatch) -> None:
     """A new client for every query would overload a cluster that is only slow."""
     now_s = 1_000.0
     monkeypatch.setattr(topics, "monotonic", lambda: now_s)
