@@ -248,7 +248,7 @@ def resume(names: Names, directory: Directory = DEFAULT_DIRECTORY, as_json: Json
 
 @app.command("restart")
 def restart(names: Names, directory: Directory = DEFAULT_DIRECTORY, as_json: Json = False) -> None:
-    """Restart processes, all at once, and wait until they are ready."""
+    """Restart processes, all at once, and wait for them."""
 
     def restart_nodes(local_cluster: LocalCluster, nodes: Sequence[Node]) -> None:
         with _step_reporter() as report_step:
