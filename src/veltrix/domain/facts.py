@@ -14,7 +14,7 @@ from typing import Final
 
 from veltrix.domain.accounts.journal import Charge, Entry
 from veltrix.domain.events.event import Event
-from veltrix.domain.orders.registration import Registration
+from veltrix.domain.orders.registration import Registration, Ticket
 
 
 class FactKind(StrEnum):
@@ -328,6 +328,14 @@ class Fact:
     restored_ms: int | None = None
     device: str | None = None
     """The door device or API key that took or returned the money of `entries` at the door."""
+    together: tuple[int, ...] = ()
+    """The tickets that one command cancelled or moved, if several. Only the first one's fact causes mails."""
+    note: str | None = None
+    """The organizer's note on a cancelled time slot."""
+
+    def is_about(self, item: Ticket) -> bool:
+        """Whether the fact names the item or its group ticket."""
+        return any(number in (item.number, item.part_of) for number in self.together or (self.seat,))
 
 
 @dataclass(slots=True)

@@ -471,6 +471,9 @@ SEATS_PER_REGISTRATION: Final = 10  # the default
 GROUP_TICKETS_PER_ORDER: Final = 3  # what the console allows when it raises the limit for a group ticket
 LISTED_SLOT_TIMES_MAX: Final = 6  # the console shows more evenly spaced start times as a period
 ADDONS_PER_TICKET_MAX: Final = 10
+ORDER_ITEMS_MAX: Final = SEATS_PER_REGISTRATION_MAX * (
+    1 + ADDONS_PER_TICKET_MAX + TIMED_ADDONS_PER_TICKET_MAX
+)
 OFFER_DAYS: Final = 14
 RECENT_REGISTRATION_S: Final = 3_600
 RECENT_REGISTRATIONS_MAX: Final = 5

@@ -43,6 +43,7 @@ from veltrix.domain.facts import (
     FORMER_HOLDER_CORRECTED,
     INVOICE_ISSUED,
     MAILBOX_VERIFIED,
+    MONEY_KEPT,
     MONEY_KEPT_FOR_SEVERAL_DATES,
     MOVED_SLOT_ROW_PREFIX,
     OPEN_APPLICATIONS,
@@ -277,14 +278,16 @@ def _kinds_by_payer(fact: Fact, registration: Registration, account: Account) ->
     for entry in fact.entries:
         entries[payers.get(entry.payment, entry.payer)].append(entry)
     kinds = {
-        payer: kind for payer, payer_entries in entries.items() if (kind := _kind_of_change(payer_entries))
+        payer: kind
+        for payer, payer_entries in entries.items()
+        if (kind := _kind_of_change(payer_entries, fact.reason))
     }
     if fact.reason in (REFUND, REFUND_FAILED) and account.refunds:
         kinds |= {payers[part.payment]: _NOTICE_BY_REASON[fact.reason] for part in account.refunds[-1].parts}
     return kinds
 
 
-def _kind_of_change(entries: Sequence[Entry]) -> NoticeKind | None:
+def _kind_of_change(entries: Sequence[Entry], reason: str | None) -> NoticeKind | None:
     """Return the notice for the most important net change in one payer's journal entries.
 
     Each entry moves money between pots, which say what it counts as: a cancellation may move €20 from `PRICE`
@@ -307,7 +310,10 @@ def _kind_of_change(entries: Sequence[Entry]) -> NoticeKind | None:
         (NoticeKind.PAYMENT_TAKEN_BACK, EntryKind.REVERSAL in entry_kinds),
         (NoticeKind.REFUND_UNDECIDED, change_by_pot[Pot.UNDECIDED] > 0),
         (None, owed_minor > 0),
-        (NoticeKind.MONEY_KEPT, change_by_pot[Pot.FEE] > 0),
+        (
+            NoticeKind.MONEY_KEPT,
+            change_by_pot[Pot.FEE] > 0 or (reason == MONEY_KEPT and change_by_pot[Pot.PRICE] > 0),
+        ),
         (NoticeKind.REFUND_CANCELLED, owed_minor + change_by_pot[Pot.UNDECIDED] < 0),
     )
     return next((kind for kind, applies in notices_by_priority if applies), None)
@@ -344,7 +350,7 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
         return _deduplicate(_transfer_addressees(fact, registration))
     kind = _CONTACT_NOTICES.get(fact.kind)
-    if kind is None or fact.reason in _SILENT_REASONS:
+    if kind is None or fact.reason in _SILENT_REASONS or fact.seat in fact.together[1:]:
         return []
     if registration.booking is not UNSET and fact.kind in _SILENT_IN_BOOKING:
         return []
@@ -669,8 +675,12 @@ def _has_new_invoice(registration: Registration, order: str) -> bool:
 
 def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     """Yield the attendees with their own data whose ticket or add-on the fact concerns."""
-    fact_ticket = next((ticket for ticket in registration.seats if ticket.number == fact.seat), None)
-    ticket = fact.seat
+    for number in fact.together or (fact.seat,):
+        yield from _attendees_of_item(fact, registration, number)
+
+
+def _attendees_of_item(fact: Fact, registration: Registration, number: int | None) -> Iterator[Addressee]:
+    fact_ticket, ticket = registration.find_item(number), number
     if fact_ticket is not None and fact_ticket.addon is not UNSET:
         kind = _ADDON_NOTICES.get(fact.kind)
         ticket = fact_ticket.addon.ticket
@@ -689,7 +699,7 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
         fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_MOVED)
         and fact.reason != SEATS_CHANGED
     ):
-        ticket_numbers.update(ticket.number for ticket in registration.seats if ticket.part_of == fact.seat)
+        ticket_numbers.update(ticket.number for ticket in registration.seats if ticket.part_of == number)
     if fact.reason == SEATS_CHANGED and fact.previous is not None:
         ticket_numbers.update(
             dict(registration.reserved_seats().items() - fact.previous.reserved_seats().items())

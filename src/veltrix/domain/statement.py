@@ -47,7 +47,7 @@ from veltrix.domain.orders.registration import SEATED, PaymentState, Registratio
 from veltrix.domain.passes import apply_withdrawal
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
-from veltrix.domain.rules.lookup import tickets_with
+from veltrix.domain.rules.lookup import store_account_fixes, tickets_with
 from veltrix.domain.rules.rebooking import hand_over_tickets
 from veltrix.domain.rules.refunds import apply_decision
 
@@ -432,6 +432,7 @@ def if_cancelled(
     """Return the registration as it would be after the return of a ticket, or of the whole order for None."""
     registration = _with_day_refunds(event, registration)
     after = _settled_copy(event, registration)
+    store_account_fixes(NEWEST_RULES, after)
     apply_return(event, registration, after, judge_return(event.spec, registration, ticket, now_ms, by))
     settle(event, after)
     return after

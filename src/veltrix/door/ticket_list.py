@@ -81,6 +81,7 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     addon_slots: list[str] = []
     spot: str = ""  # the reserved seat
     unanswered: list[str] = []
+    group: int = 0
 
 
 class DoorList(msgspec.Struct):
@@ -371,6 +372,8 @@ def _registration_tickets(
             door_ticket.checked_in_at = (
                 "" if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
             )
+            party = registration.party_of(ticket)
+            door_ticket.group = party[0].number if len(party) > 1 else 0
             door_ticket.check_ins = check_ins_out(ticket) or []
             door_ticket.unanswered = unanswered.get(ticket.number, [])
         yield door_ticket

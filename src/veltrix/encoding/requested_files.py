@@ -113,6 +113,8 @@ def _asked_questions(
     """Return the questions for the ticket `number`, or for the registration itself if `number` is None."""
     if number is None:
         questions = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
+        if registration.is_donation:
+            questions = [question for question in questions if question.key in form.donor_keys]
     elif type_keys := registration.ticket_types_of(number):
         questions = [
             question

@@ -129,6 +129,8 @@ class _FactData(msgspec.Struct, omit_defaults=True):
     entries: tuple[Entry, ...] = ()
     restored_ms: int | None = None
     device: str | None = None
+    together: tuple[int, ...] = ()
+    note: str | None = None
 
 
 class _CloudEvent(msgspec.Struct, omit_defaults=True):
@@ -451,6 +453,8 @@ def encode_fact(numbered: NumberedFact, encoded_registration: str | bytes = b"")
                 fact.entries,
                 fact.restored_ms,
                 fact.device,
+                fact.together,
+                fact.note,
             ),
         )
     )
@@ -488,6 +492,8 @@ def decode_fact(value: bytes) -> NumberedFact:
         data.entries,
         data.restored_ms,
         data.device,
+        data.together,
+        data.note,
     )
     return NumberedFact(*numbers, event.command, log_time_ms, event.traceparent, fact)
 

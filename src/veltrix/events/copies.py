@@ -108,7 +108,8 @@ def without_cancellations(event: Mapping[str, Any]) -> dict[str, Any]:
     """
     reset = deepcopy(dict(event))
     for item in reset["programme"]:
-        item.get("slots", {})["closed"] = []
+        if row := item.get("slots"):
+            row["closed"] = row.get("surplus", [])
     pools = {pool["key"]: pool for pool in reset["pools"]}
     scheduled = [day for day in reset["days"] if not day["cancelled"]]
     day_limits = [pools[day["key"]]["capacity"] for day in scheduled if day["key"] in pools]

@@ -50,7 +50,7 @@ class RowIdentity:
 @dataclass(slots=True)
 class _ExistingRegistration:
     command: str
-    """The id of the command that created the registration."""
+    """The id of the command that created the registration; empty if the other fields are current too."""
     name: str | None
     """The normalized name, or None if the person was erased."""
     ticket_types: tuple[str, ...]
@@ -69,7 +69,7 @@ def _is_same_order(row: RowIdentity, existing: _ExistingRegistration) -> bool:
 
 
 class DuplicateFinder:
-    """Compares rows with the event's registrations as they were when created.
+    """Compares rows with the event's registrations, as they were when created and as they are now.
 
     A row matches a registration with the same address, name and tickets. So two people may share an address,
     a person may get another ticket later, and two equal rows are two registrations. Failing that, a row
@@ -134,23 +134,21 @@ class DuplicateFinder:
 
     async def _match_rows(self, person: str) -> dict[str, Registration]:
         """Return the registrations that a person's rows duplicate, by the row's command id."""
-        unmatched = await self._load_existing(person)
+        candidates = await self._load_existing(person)
         # An earlier attempt of this same import may have registered some rows. Those are not duplicates,
         # since their commands will return the stored results. Leave out such rows and their registrations.
-        existing_commands = {existing.command for existing in unmatched}
-        unmatched = [
-            existing
-            for existing in unmatched
-            if existing.command not in {row.command for row in self._rows_by_person[person]}
-        ]
+        existing_commands = {existing.command for existing in candidates}
+        commands = {row.command for row in self._rows_by_person[person]}
+        matched_ids = {existing.registration.id for existing in candidates if existing.command in commands}
         matches: dict[str, Registration] = {}
         for is_match in (_has_same_tickets, _is_same_order):
             for row in self._rows_by_person[person]:
                 if row.command in existing_commands or row.command in matches:
                     continue
-                match = next((existing for existing in unmatched if is_match(row, existing)), None)
+                remaining = (each for each in candidates if each.registration.id not in matched_ids)
+                match = next((existing for existing in remaining if is_match(row, existing)), None)
                 if match is not None:
-                    unmatched.remove(match)
+                    matched_ids.add(match.registration.id)
                     matches[row.command] = match.registration
         return matches
 
@@ -166,22 +164,21 @@ class DuplicateFinder:
             and change is not None
             and change.fact.registration is not None
         ]
-        if not originals:
-            return []
-        # `box` is the encrypted personal data, which contains the name.
-        payloads = [original.box for _, original in originals]
-        contacts = await decrypt_payloads(self._ports.vault, event, payloads)
         registrations = await queries.registrations(
             Filter(event, None, person), after=-1, limit=limits.PAGE_MAX_ROWS
         )
+        # An export shows an order as it is now, after returns, corrections and transfers.
+        originals += [("", order) for order in registrations if order.status in ACTIVE]
+        if not originals:
+            return []
+        # `box` is the encrypted personal data, which contains the name.
+        contacts = await decrypt_payloads(self._ports.vault, event, [order.box for _, order in originals])
         current_by_id = {registration.id: registration for registration in registrations}
         existing = [
             _ExistingRegistration(
                 command=command,
                 name=None if contact is None else name_key(contact.name),
-                ticket_types=tuple(
-                    sorted(ticket.category for ticket in original.tickets_and_donations(with_ended=True))
-                ),
+                ticket_types=tuple(sorted(ticket.category for ticket in original.tickets_and_donations())),
                 registration=current_by_id.get(original.id)
                 or await queries.registration(original.id)
                 or original,

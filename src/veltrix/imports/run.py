@@ -56,6 +56,7 @@ from veltrix.registrations.register import RegisterHandler, validate_registratio
 from veltrix.schemas.group_tickets import with_whole_groups
 from veltrix.schemas.registration_requests import UNANSWERED, RegisterBody, check_answers
 from veltrix.schemas.registration_responses import arrival_text, decision_ref
+from veltrix.spreadsheets.layouts import OWN_PRODUCT
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, Guess
 from veltrix.web.links import Links
 from veltrix.web.problem_codes import problem_text
@@ -273,11 +274,11 @@ class ImportRun:
     def _request_body(self, row: ImportRow) -> RegisterBody:
         """Decode a fresh copy of the row's registration request.
 
-        A row with a registration id comes from our own export, which lists each member of a group ticket. The
-        later members must join the first one's group instead of starting their own, and may lack answers.
+        Veltrix's own exports list each member of a group ticket. The later members must join the first one's
+        group instead of starting their own, and may lack answers.
         """
-        body = row.body()
-        if row.registration:
+        body, file = row.body(), self._import_list.file
+        if row.registration or (file and file.product == OWN_PRODUCT):
             type_keys = [ticket.category for ticket in body.seats]
             for index, group_start in enumerate(
                 group_start_indexes(self._cached_event.event.spec, type_keys)
@@ -350,7 +351,8 @@ class ImportRun:
         form = self._form
         if not self._options.allow_missing_answers or version != form.version:
             return []
-        chosen = [(ticket.category, *(ticket.addons or ())) for ticket in body.seats]
+        spec = self._cached_event.event.spec
+        chosen = [spec.without_donations((ticket.category, *(ticket.addons or ()))) for ticket in body.seats]
         faults = check_answers(form, body.answers, [ticket.answers or {} for ticket in body.seats], chosen)
         return [fault for fault in faults if fault.code in UNANSWERED]
 

@@ -200,7 +200,8 @@ class InvitationAnswers:
                 query, after=-1, limit=limits.PAGE_MAX_ROWS
             ):
                 guests.add(registration)
-                registrations[registration.id] = registration
+                if registration.tickets(with_ended=True):
+                    registrations[registration.id] = registration
         return answer_of(invitation, guests), list(registrations.values())
 
     async def _cancel(

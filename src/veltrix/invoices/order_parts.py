@@ -163,7 +163,7 @@ class OrderFinder:
                 return False
             tickets = child.tickets_and_donations(with_ended=True)
             nodes.append(
-                _Node(child, tree_index, parent, _map_ticket_numbers(tickets, parent.tickets_and_donations()))
+                _Node(child, tree_index, parent, _map_ticket_numbers(tickets, parent.rebooked_items()))
             )
         return True
 

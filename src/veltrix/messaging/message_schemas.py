@@ -8,7 +8,7 @@ updates. The API shows both as a `MessageOut`.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from enum import StrEnum
 from typing import Annotated, Final
@@ -17,7 +17,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event
+from veltrix.domain.events.event import Event, TicketType
 from veltrix.domain.events.times import known_or
 from veltrix.domain.languages import canonical_tag
 from veltrix.domain.mail.kinds import NoticeKind
@@ -27,6 +27,7 @@ from veltrix.formatting.formats import format_iso_local
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.notification.previews import Draft, Previews
 from veltrix.records.store import Record
+from veltrix.schemas.events import CategoryOut
 from veltrix.schemas.registration_requests import parse_instant
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.problems import FieldFault
@@ -286,12 +287,22 @@ def message_due_ms(send: Send, event: Event) -> int:
     return (parse_instant(send.time or "") or 0) if send.when is When.AT else 0
 
 
-def recipient_filter(body: MessageIn) -> dict[str, str]:
+def without_donors(to: Mapping[str, str], ticket_types: Sequence[TicketType | CategoryOut]) -> dict[str, str]:
+    """Limit a selection to attendees, unless it picks people by ticket type, name, tag or payment."""
+    has_donations = any(ticket_type.is_donation for ticket_type in ticket_types)
+    keys = ",".join(ticket_type.key for ticket_type in ticket_types if ticket_type.is_for_people)
+    if has_donations and keys and to.keys().isdisjoint(("registrations", "q", "tag", "payment", "pending")):
+        return {"category": keys, **to}
+    return dict(to)
+
+
+def recipient_filter(body: MessageIn, event: Event) -> dict[str, str]:
     """Return the query parameters that select a message's recipients.
 
-    By default they match all active registrations, except those that await the organizer's approval.
+    By default they match all active registrations with tickets, except those that await approval.
     """
-    return {"status": ",".join(sorted(ACTIVE - {RegistrationStatus.APPLIED})), **body.to}
+    statuses = ",".join(sorted(ACTIVE - {RegistrationStatus.APPLIED}))
+    return {"status": statuses} | without_donors(body.to, event.spec.categories)
 
 
 def message_drafts(texts: Mapping[str, MessageWords]) -> list[Draft]:

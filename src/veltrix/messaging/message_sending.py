@@ -354,7 +354,7 @@ class MessageSender:
 
     async def _registration_ids(self, event: Event, message: Message) -> Sequence[str]:
         return await select_registration_ids(
-            self._people, self._links.signer, event, recipient_filter(message.body)
+            self._people, self._links.signer, event, recipient_filter(message.body, event)
         )
 
     async def _send_batch(

@@ -322,7 +322,9 @@ class MessageOperations:
         total = 0
         is_count_complete = True
         for date in (event, *other_dates):
-            query = people_query(self._links.signer, date, recipient_filter(MessageIn(body.texts, body.to)))
+            query = people_query(
+                self._links.signer, date, recipient_filter(MessageIn(body.texts, body.to), date)
+            )
             matches = await self._people.find(replace(query, limit=1))
             total = total + matches.total
             is_count_complete = is_count_complete and matches.complete

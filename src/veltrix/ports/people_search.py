@@ -179,8 +179,11 @@ class GuestList:
     complete: bool = True
 
     def add(self, registration: Registration) -> None:
-        if registration.is_application:
+        tickets = registration.tickets(with_ended=True)
+        if registration.is_application or not tickets:  # a donation is no answer
             return
+        has_returned_all = not any(ticket.active or ticket.passed_on for ticket in tickets)
+        status = RegistrationStatus.CANCELLED if has_returned_all else registration.status
         keys = [
             registration.person,
             *(ticket.person for ticket in registration.guests() if ticket.person),
@@ -188,11 +191,11 @@ class GuestList:
         if registration.invitation is not UNSET:
             keys.append(str(registration.invitation))
         for key in keys:
-            if registration.status in ACTIVE:
+            if status in ACTIVE:
                 self.active[key] = registration.id
-            elif registration.status is RegistrationStatus.CANCELLED:
+            elif status is RegistrationStatus.CANCELLED:
                 self.cancelled_ms[key] = max(registration.changed_ms, self.cancelled_ms.get(key, 0))
-            elif registration.status is RegistrationStatus.EXPIRED:
+            elif status is RegistrationStatus.EXPIRED:
                 self.expired_ms[key] = max(registration.changed_ms, self.expired_ms.get(key, 0))
 
 

@@ -104,7 +104,7 @@ from veltrix.web.operations import (
     Idempotency,
     Operation,
 )
-from veltrix.web.problems import Problem, invalid_body
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, JsonResponse, json_response
 
 
@@ -117,13 +117,14 @@ class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class CancelBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Cancel the registration, or one seat."""
+    """Cancel the registration, or some seats."""
 
     seat: TicketNumber | None = None
     # For organizers: the order is one of many unpaid orders from the same network or mailbox.
     suspicious: bool | UnsetType = UNSET
     # For organizers: the order ends only if the buyer does not confirm it by mail.
     unless_confirmed: bool | UnsetType = UNSET
+    together: Annotated[tuple[TicketNumber, ...], Meta(max_length=limits.ORDER_ITEMS_MAX)] | UnsetType = UNSET
 
 
 class MoveBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -136,6 +137,7 @@ class MoveBody(msgspec.Struct, forbid_unknown_fields=True):
     together: (
         Annotated[tuple[TicketNumber, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType
     ) = UNSET
+    whole_category: bool | UnsetType = UNSET
 
 
 class AddOnBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -340,8 +342,14 @@ class RegistrationOperations:
             raise Problem("organizers_only")
         if conditional and not await self._submitter.origins.can_verify(access.cached_event):
             raise Problem("no_mail_account")
+        if body.together and body.seat is None:
+            raise invalid_body(FieldFault("/seat", "missing"))
         command = Cancel(
-            access.registration.id, body.seat, suspicious=suspicious, unless_confirmed=conditional
+            access.registration.id,
+            body.seat,
+            suspicious=suspicious,
+            unless_confirmed=conditional,
+            together=body.together or UNSET,
         )
         return await self.submit_action(request, "cancel", access, command, body)
 
@@ -362,15 +370,26 @@ class RegistrationOperations:
         Refusal.ORGANIZER_MUST_CHANGE,
         Refusal.ACCESS_CODE_INVALID,
         *UNPAID_REFUSALS,
+        "organizers_only",
     )
     async def move(
         self, request: HttpRequest, body: MoveBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         if access.link is not None:
+            if body.whole_category:
+                raise Problem("organizers_only")
             check_access_code(access, body.category)
         # The origin identifies the buyer's network and mailbox, for the limit on unpaid tickets.
         origin = await self._submitter.origins.for_move(request, access.cached_event, access.registration)
-        command = Move(access.registration.id, body.seat, body.category, origin, body.slot, body.together)
+        command = Move(
+            access.registration.id,
+            body.seat,
+            body.category,
+            origin,
+            body.slot,
+            body.together,
+            body.whole_category or UNSET,
+        )
         return await self.submit_action(request, "move", access, command, body)
 
     @change_operation(

@@ -45,6 +45,12 @@ class _Row(NamedTuple):
     def ticket(self) -> SeatRow:
         return self.tickets[0]
 
+    @property
+    def priced_units(self) -> list[SeatRow]:
+        """The tickets without the further members of group tickets."""
+        members = {item.number for item in self.registration.seats if item.part_of}
+        return [ticket for ticket in self.tickets if ticket.number not in members]
+
 
 _CellGetter = Callable[[_Row], Any]
 
@@ -103,7 +109,7 @@ class ReadableRows:
         ]
         # The readable labels include dates and counts, which an import cannot parse. So add columns with the
         # raw keys of ticket types and places. A place column uses its field name as its heading.
-        if places := place_columns(spec):
+        if (places := place_columns(spec)) or any(kind.admits > 1 for kind in spec.categories):
             columns_with_getters += [
                 _key_column(heading="categories", name="category"),
                 *map(_key_column, places, places),
@@ -147,7 +153,7 @@ class ReadableRows:
     def _registration_columns(self) -> Iterator[tuple[str, _CellGetter]]:
         yield "name", lambda row: row.registration.contact.name if row.registration.contact else None
         yield "email", lambda row: row.registration.contact.email if row.registration.contact else None
-        yield "tickets", lambda row: self._format_tickets(row.tickets)
+        yield "tickets", lambda row: self._format_tickets(row.priced_units)
         if self._spec.hall:
             yield "spots", self._format_seats
         yield "status", self._format_status

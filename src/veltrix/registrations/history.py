@@ -349,8 +349,8 @@ def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
         return paid_change_minor if fact.kind in _PAYMENT_FACTS else 0
     reason = _money_reason(fact)
     if reason in (MONEY_KEPT, REFUND_DECIDED):
-        pot = Pot.FEE if reason == MONEY_KEPT else Pot.OWED
-        return sum(movement.amount_minor for movement in fact.entries if movement.to_pot is pot)
+        pots = (Pot.FEE, Pot.PRICE) if reason == MONEY_KEPT else (Pot.OWED,)  # a kept donation is a price
+        return sum(movement.amount_minor for movement in fact.entries if movement.to_pot in pots)
     # The factor is 1 for incoming money, -1 for outgoing money, and 0 otherwise.
     return sum(
         movement.amount_minor * ((movement.from_pot in _EXTERNAL_POTS) - (movement.to_pot in _EXTERNAL_POTS))

@@ -318,7 +318,11 @@ def _find(index: _EventIndex, query: PeopleQuery) -> PeopleFound:
     if query.answer is not None:
         question = query.answer[0]
         answer = fold_name(query.answer[1].strip())
-        entries = [entry for entry in entries if _has_value(entry.answers, question, answer)]
+        entries = [
+            entry
+            for entry in entries
+            if _has_value(entry.answers, question, answer) and (answer or not entry.registration.is_donation)
+        ]
     if query.metadata is not None:
         key = query.metadata[0]
         text = fold_name(query.metadata[1].strip())

@@ -348,6 +348,7 @@ def _parse_slot_row(pointer: str, row: SlotRowIn, faults: list[FieldFault]) -> S
         tuple(row.offsets),
         row.exclusive,
         row.min_people,
+        tuple(sorted(set(row.surplus).intersection(closed))),
     )
 
 

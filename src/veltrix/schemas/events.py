@@ -227,6 +227,7 @@ class SlotRowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     ] = []
     exclusive: bool = False
     min_people: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
+    surplus: Annotated[tuple[int, ...], Meta(max_length=limits.SLOTS_MAX)] = ()
 
 
 class ProgrammeItemIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -462,6 +463,7 @@ class SlotRowOut(msgspec.Struct, omit_defaults=True):
     offsets: list[int] = []
     exclusive: bool = False
     min_people: int = 1
+    surplus: tuple[int, ...] = ()
 
 
 class ProgrammeItemOut(msgspec.Struct):

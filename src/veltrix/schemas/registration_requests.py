@@ -313,8 +313,10 @@ def check_answers(
 ) -> list[FieldFault]:
     """Validate the answers of the registration and of each ticket against the form.
 
-    `ticket_types` has the ticket type keys of each ticket and its add-ons.
+    `ticket_types` has the ticket type keys of each ticket and its add-ons, and none for a donation.
     """
+    if ticket_types and not any(ticket_types):
+        form = form.for_donors()
     questions = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
     faults = list(_check_scope("/answers", questions, answers))
     questions = [question for question in form.questions if question.scope is QuestionScope.SEAT]

@@ -10,7 +10,7 @@ from typing import Annotated
 
 import msgspec
 from cachetools import LRUCache
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.slots.timetable import event_slots
@@ -50,6 +50,7 @@ class SlotBooking(msgspec.Struct):
     checked_in: bool
     overlaps: list[str]  # the keys of other booked slots that overlap this one
     refund_minor: int  # the amount paid for the booking, in minor units such as cents
+    ended: bool | UnsetType = UNSET
 
 
 class SlotBookingPage(msgspec.Struct):
@@ -63,6 +64,7 @@ class CancelSlotsBody(msgspec.Struct, forbid_unknown_fields=True):
     """The time slots that do not take place."""
 
     slots: Annotated[list[Key], Meta(min_length=1, max_length=limits.SLOTS_MAX)]
+    note: Annotated[str, Meta(max_length=limits.CHANGE_NOTE_MAX_CHARS)] | UnsetType = UNSET
 
 
 def slots_out(view: EventView) -> SlotList:

@@ -19,6 +19,8 @@ import msgspec
 
 from veltrix.formatting.name_matching import fold_name
 
+OWN_PRODUCT: Final = "Veltrix"
+"""The name of the layouts of the readable export."""
 _CUE_SEARCH_MAX_CHARS: Final = 200
 _YES_OR_NO_PREFIX: Final = re.compile(
     r"(?P<yes>(?:yes|ja|oui) ?[,!.–-])|(?:no|nein|non) ?[,!.–]|(?:sorry|unfortunately|leider|désolée?)\b",

@@ -36,7 +36,7 @@ from veltrix.spreadsheets.column_topics import (
     topics_in,
 )
 from veltrix.spreadsheets.form_columns import field_by_cells
-from veltrix.spreadsheets.layouts import Meaning, recognize_layout
+from veltrix.spreadsheets.layouts import OWN_PRODUCT, Layout, Meaning, recognize_layout
 from veltrix.spreadsheets.places import PlaceNames, ticket_cells
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, ParsedRow, ReaderFault, ReadOptions
 from veltrix.spreadsheets.ticket_names import TicketNames, ticket_name
@@ -131,7 +131,7 @@ class RowConverter:
         self._ticket_names = TicketNames(options, layout)
         self._places = PlaceNames(options)
         self.arrangement = options.arrangement
-        self._tickets_max = options.seats_max
+        self._tickets_max, self._buyer_fields = _order_bounds(layout, options)
         # Only Veltrix's own exports have a column with registration ids.
         self._is_own_export = not columns.fields.keys().isdisjoint(("id", "registration"))
         statuses = () if self._is_own_export else (self._cells(row).get("status", "") for row in rows)
@@ -182,7 +182,7 @@ class RowConverter:
             if not cells.get("order") or attendance.skip_reason:
                 groups.append([list_row])
                 continue
-            key = (cells["order"], cells.get("buyer_email", "").casefold())
+            key = (cells["order"], *(cells.get(name, "").casefold() for name in self._buyer_fields))
             ticket_count = attendance.ticket_count * sum(
                 type_key not in self._addons for type_key in type_keys
             )
@@ -418,6 +418,17 @@ class RowConverter:
         tickets.append(_Ticket(cells["number"], {"category": type_key, "answers": answers or None, **place}))
         if attendee is not None:
             tickets[-1].body["attendee"] = attendee
+
+
+def _order_bounds(layout: Layout, options: ReadOptions) -> tuple[int, tuple[str, ...]]:
+    """Return the most tickets of one order, and the fields that tell its buyer from others.
+
+    Veltrix's own orders are not split, which could cut a group in two. Their times serve as order numbers,
+    and imported orders may share both a time and an address.
+    """
+    if layout.name == OWN_PRODUCT:
+        return limits.SEATS_PER_REGISTRATION_MAX, ("buyer_email", "buyer_name")
+    return options.seats_max, ("buyer_email",)
 
 
 def addresses_in(cell: str) -> list[str]:

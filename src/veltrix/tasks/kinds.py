@@ -151,6 +151,8 @@ class TaskKind(StrEnum):
     UNSELLABLE_SEATS = "unsellable_seats", TaskSpec("/seating")
     # A group ticket admits more people than any of its time slots takes.
     OVERSIZED_TICKETS = "oversized_tickets", TaskSpec("/slots")
+    # The smallest group of a private room exceeds what one order may have.
+    UNBOOKABLE_ROOMS = "unbookable_rooms", TaskSpec("/slots")
     # Unpaid orders look suspicious, and may need to be released.
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
     # Orders were refused because one address or network has too many unpaid tickets.

@@ -47,6 +47,7 @@ from veltrix.tasks.kinds import PAYMENT_ACCOUNT_PAGE, Task, TaskKind
 from veltrix.tasks.unsellable import (
     is_locked_by_expired_codes,
     oversized_ticket_types,
+    unbookable_rooms,
     unsellable_seats,
     unsellable_slot_places,
 )
@@ -263,6 +264,7 @@ class OrganizationTaskFinder:
             yield Task(TaskKind.UNSELLABLE_SLOTS, event.id, count=unsellable_slot_places(spec))
             yield Task(TaskKind.UNSELLABLE_SEATS, event.id, count=unsellable_seats(spec))
             yield Task(TaskKind.OVERSIZED_TICKETS, event.id, count=oversized_ticket_types(spec))
+            yield Task(TaskKind.UNBOOKABLE_ROOMS, event.id, count=unbookable_rooms(spec))
             if is_locked_by_expired_codes(spec, now_ms):
                 yield Task(TaskKind.CODES_EXPIRED, event.id)
             terms = spec.payment

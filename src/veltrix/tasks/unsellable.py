@@ -55,6 +55,21 @@ def oversized_ticket_types(spec: EventSpec) -> int:
     )
 
 
+def unbookable_rooms(spec: EventSpec) -> int:
+    """Count the rows of private slots whose smallest group no order can reach."""
+    count = 0
+    for row in spec.slot_rows:
+        kinds = [kind for kind in spec.categories if kind.key in row.categories]
+        if row.min_people > 1 and len(row.closed) < row.count:
+            most = min(row.capacity, spec.seats_per_registration, spec.seats_per_person or row.capacity)
+            sizes = {0}
+            for size in range(1, min(most, _ticket_limit(spec, kinds)) + 1):
+                if any(size - kind.admits in sizes for kind in kinds):
+                    sizes.add(size)
+            count += max(sizes) < row.min_people
+    return count
+
+
 def is_locked_by_expired_codes(spec: EventSpec, now_ms: int) -> bool:
     """Whether the sale continues, but only with ticket types for which no valid code is left."""
 

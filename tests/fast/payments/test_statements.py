@@ -119,7 +119,7 @@ async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expe
 @pytest.mark.parametrize(
     ("action", "expected", "texts"),
     [
-        ("keep", {"total": 7000, "fee": 5000}, ("includes a fee of €50", "Kept as a fee: €50")),
+        ("keep", {"total": 7000, "fee": 5000}, ("includes a fee of €50", "Money kept: €50")),
         (
             "return",
             {"total": 2000, "due": -5000, "refund": 5000},

@@ -157,7 +157,9 @@ async def test_tables_and_donations_created_in_the_console_can_be_bought():
         response = await platform.public.post(
             f"/e/{event}", data=form_of(page) | order_body()["contact"], follow_redirects=True
         )
-        assert all(f"Table 2, seat {number}" in words(response.text) for number in range(1, 5))
+        assert "Table 2, seats 1–4" in words(response.text)
+        codes = await platform.public.get(f"{response.url.path}/tickets")
+        assert all(f"Table 2, seat {number}" in words(codes.text) for number in range(1, 5))
         assert sorted(len(row["seats"]) for row in await registrations(platform, event)) == [1, 5]
         assert (await platform.register(event, order_body("Cy", 1, "table"))).json()["type"].endswith(":full")
 

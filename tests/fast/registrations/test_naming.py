@@ -121,17 +121,14 @@ async def test_a_filter_and_a_check_in_list_for_a_ticket_type_include_its_early_
 
 
 @pytest.mark.parametrize(
-    ("changes", "members"),
+    ("changes", "codes"),
     [
-        ({}, []),
-        ({"payment": {"at_door": True}}, [f"Table 1, seat {number}" for number in range(1, 9)]),
-        (
-            {"payment": {"at_door": True}, "hall": None, "pools": [{"key": "main", "capacity": 8}]},
-            [f"Ticket {number}" for number in range(1, 9)],
-        ),
+        ({}, 0),
+        ({"payment": {"at_door": True}}, 1),
+        ({"payment": {"at_door": True}, "hall": None, "pools": [{"key": "main", "capacity": 8}]}, 1),
     ],
 )
-def test_a_mail_names_a_table_once_and_lists_members_only_with_their_codes(changes, members):
+def test_a_mail_has_one_line_and_at_most_one_code_for_a_table(changes, codes):
     async def play(transport):
         client = Client(transport)
         path = "/v1/events/" + (await client.request("POST", "/v1/events", EVENT | BALL | changes)).json["id"]
@@ -144,8 +141,8 @@ def test_a_mail_names_a_table_once_and_lists_members_only_with_their_codes(chang
     assert group == (
         "Table for 8, €250" if "hall" in changes else "Table for 8 · Table 1, seats 1\N{EN DASH}8 · €250"
     )
-    assert others == members
-    assert mail.text.count("Ticket code") == len(members)
+    assert others == []
+    assert mail.text.count("Ticket code") == mail.text.count("Show 8 tickets") == codes
 
 
 async def test_the_tickets_tab_names_workshops_and_offers_more():

@@ -151,7 +151,7 @@ async def test_new_holder_cancels_the_tickets_but_not_the_givers_donation():
         page = words((await harness.platform.public.get(f"/r/{received['link']}")).text)
         assert "Order cancelled" in page
         mails = [mail_text(mail) for mail in harness.mailbox.sent.values()]
-        assert sum("A ticket was cancelled" in text for text in mails) == 2
+        assert [text.count("(cancelled)") for text in mails if " cancelled" in text and "std" in text] == [2]
         assert sum("To be refunded: €80" in text for text in mails) == 1
 
 

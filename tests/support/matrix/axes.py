@@ -99,6 +99,12 @@ def _slots(key: str, category_key: str) -> Json:
     return {"time": f"{start:%H:%M}", "title": key, "slots": row | {"categories": [category_key]}}
 
 
+def private_slot(smallest_group: int) -> Sale:
+    item = _slots("entry", TESTED_TYPE)
+    item["slots"] |= {"exclusive": True, "min_people": smallest_group}
+    return Sale(event={"programme": [item]}, seat={"slot": "entry/2"})
+
+
 def _question(key: str, kind: str, version: int = 1) -> Json:
     question = {"key": key, "label": key, "kind": kind, "scope": "seat", "categories": [TESTED_TYPE]}
     return {"form": {"version": version, "questions": [question | {"required": True}]}}
@@ -165,7 +171,9 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
     },
 )
 """The features of one group are alternatives, so a combination takes at most one of them."""
-FEATURES = {name: sale for group in FEATURE_GROUPS for name, sale in group.items()}
+FEATURES = {name: sale for group in FEATURE_GROUPS for name, sale in group.items()} | {
+    "private slot": private_slot(smallest_group=2)
+}
 
 WAY_SETTINGS: dict[Way, Sale] = {
     **dict.fromkeys(APPROVALS, Sale(event={"needs_approval": True})),
@@ -205,7 +213,7 @@ class Interlude:
         return has_needed and not any(name in features for name in self.not_with)
 
 
-_SLOT_FEATURES = ("entry time", "appointment")
+_SLOT_FEATURES = ("entry time", "private slot", "appointment")
 _CLOSED = {"closes_at": (BEFORE_EVENT - timedelta(1)).isoformat()}
 
 INTERLUDES = {

@@ -12,6 +12,7 @@ from operator import or_
 from random import Random
 
 from tests.support.matrix.axes import (
+    AMENDING_WAYS,
     DRAWS,
     FEATURE_GROUPS,
     FEATURES,
@@ -23,6 +24,7 @@ from tests.support.matrix.axes import (
     Prelude,
     Way,
     WayOut,
+    private_slot,
 )
 from tests.support.matrix.sales import BASE, Sale
 
@@ -72,7 +74,9 @@ class Cell:
     @cached_property
     def before(self) -> Sale:
         """The event and order settings before the interlude."""
-        parts = [*(FEATURES[name] for name in self.features), WAY_SETTINGS.get(self.way, Sale())]
+        # An order that is amended begins with one person in its slot.
+        features = FEATURES | ({"private slot": private_slot(1)} if self.way in AMENDING_WAYS else {})
+        parts = [*(features[name] for name in self.features), WAY_SETTINGS.get(self.way, Sale())]
         if self.way in DRAWS:
             parts.append(Sale(event={"draw": {"closes_at": (self.interlude.until + DRAW_DELAY).isoformat()}}))
         return reduce(or_, parts, BASE | self.interlude.plan)

@@ -241,7 +241,9 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
     (
         "A draw allocates one set of places, before the event begins.",
         DRAWS,
-        tuple(map(IncompatibleWith, ("entry time", "appointment", "early bird", "day passes"))),
+        tuple(
+            map(IncompatibleWith, ("entry time", "private slot", "appointment", "early bird", "day passes"))
+        ),
     ),
 )
 """Each row has the reason, the ways, and what differs."""

@@ -97,6 +97,11 @@ class Model:
             return Outcome(tuple(tickets), total, self._refund_of_ending(tickets, total))
         if self._cell.way is Way.TICKET_TRANSFER and tickets[0].item["category"] == DONATION:
             return Outcome(tuple(tickets), total, None)  # only its giver takes back a donation
+        rows = (item["slots"] for item in self._sale.event.get("programme", ()))
+        if self._cell.way is not Way.BOX_OFFICE and any(
+            row.get("min_people", 0) >= len(tickets) for row in rows
+        ):
+            return Outcome(tuple(tickets), total, None)  # only staff shrink the smallest group
         # Cancelling the first ticket may cost the others their discount, which reduces the refund.
         first_ticket_value = total - self._total(tickets[1:], len(items) - 1)
         if Rule.RETURN_KEEPS_DISCOUNTS in self._differences:

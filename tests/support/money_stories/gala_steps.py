@@ -60,6 +60,9 @@ def spared_money_stays(step: str, before: Snapshot, after: Snapshot) -> Violatio
 
     Money that awaits a decision may pay a debt or offset a chargeback, so such orders are not judged.
     """
+    for row in after.journal:
+        if row["charge"] and (row["charge"]["category"], row["charge"]["pot"]) == ("gift", "fee"):
+            yield Violation(Law.DONATIONS, "a donation becomes a fee", row["registration"])
     for order in before.registrations:
         if order.payable or before.world.disputes:
             continue

@@ -56,7 +56,7 @@ MUTANTS = (
         "a donation is refunded like a ticket",
         Law.DONATIONS,
         2003,
-        Patch("veltrix.domain.money.returns", "in order.donations() if rules", "in () if rules"),
+        Patch("veltrix.domain.money.returns", "in donations if rules", "in () if rules"),
     ),
     MoneyMutant(
         "a replaced order row stays in the totals",
@@ -202,7 +202,7 @@ MUTANTS = (
         373,
         Patch(
             "veltrix.domain.money.fees",
-            "if difference_minor <= 0 or not is_confirmed_ticket(before, old_ticket):",
+            "if difference_minor <= 0 or is_exempt or not is_confirmed_ticket(before, old_ticket):",
             "if True:",
         ),
     ),

@@ -313,6 +313,25 @@ CORRECTED = [
         "Tour (Tue 10\N{NO-BREAK SPACE}Jun, 11:00 to 12:30, Gate)",
     ),
     ExpectedChange(
+        "The readable export counted a table for two as two tables.",
+        r"/v1/(events|series)/\w+/export\b.*",
+        r"Sheet1\[\]\.Tickets",
+        "2 × Plain seat",
+        "Plain seat",
+    ),
+    ExpectedChange(
+        "A donor without a ticket has no calendar entry to update.",
+        r"/v1/events/\w+/(postpone|reschedule)-impact.*",
+        "calendars",
+        2,
+        1,
+    ),
+    ExpectedChange(
+        "A donation counted as accepting the invitation.",
+        r"/v1/events/evt_01a2cf9(4a2b2|96197)\w+/invitation(s|-export)\b.*",  # 1.1.0
+        r"(items)?\[\]|counts\.(yes|none|to_remind)",
+    ),
+    ExpectedChange(
         "A missing required file is a task.",
         "/v1/tasks",
         r"tasks\[\]",

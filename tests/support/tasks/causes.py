@@ -489,6 +489,13 @@ async def oversized_tickets(shop):
     await _send(shop, "PATCH", f"/v1/events/{event}", {"programme": large})
 
 
+async def unbookable_rooms(shop):
+    room = programme_item("lab", "19:00", "std", capacity=12, exclusive=True, min_people=8)
+    event = await shop.platform.open_event(**EVENING, programme=[room], seats_per_registration=6)
+    yield
+    await _send(shop, "PATCH", f"/v1/events/{event}", {"seats_per_registration": 8})
+
+
 async def unsellable_seats(shop):
     front = {"key": "std", "pools": ["main"]}
     rear = {"key": "rear", "pools": ["rear"]}

@@ -17,6 +17,7 @@ from tests.support.filling.served import config_of
 from tests.support.filling.streams import FirstEventOnly
 from tests.support.money_stories.in_process import BASE_URL, PROVIDERS, QUIET_S, ErrorLog
 from tests.support.money_stories.player import Player
+from tests.support.money_stories.steps import Action
 from tests.support.money_stories.transport import Response
 from tests.support.platform import FakeDestinations
 from tests.support.released.behaviour.transcript import STEP_S
@@ -84,6 +85,10 @@ class Installation:
 
     async def after_set_up(self, player: Player) -> None:
         """Act before the story's first step."""
+
+    def plays(self, action: Action) -> bool:
+        """Whether the story may have this kind of step."""
+        return True
 
     async def after_request(self) -> None:
         """Act after each response."""

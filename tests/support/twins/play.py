@@ -72,6 +72,8 @@ async def _play(installation: Installation, seed: int, steps: Sequence[Step] | N
     await installation.after_set_up(player)
     violations = []
     for action, choose in _random_steps(story) if steps is None else _replayed(steps):
+        if not installation.plays(action):
+            continue
         await installation.before_step(player, len(story.steps) + 1)
         number, recorded = len(story.steps) + 1, len(installation.outputs)
         installation.outputs.stage = f"step {number}"

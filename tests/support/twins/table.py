@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from tests.support.released.stored import ExpectedChange
-from tests.support.twins import dates
+from tests.support.twins import dates, donation
 from tests.support.twins.comparison import MISSING
 from tests.support.twins.installation import Installation
 from tests.support.twins.restart import Restarting
@@ -29,6 +29,9 @@ class Twin:
 
 
 TWINS = {
+    "donation": Twin(
+        donation.WithDonations, (2014, 2003, 2005, 2020), donation.MAY_DIFFER, donation.WithoutDonations
+    ),
     "restart": Twin(
         Restarting,
         seeds=(5045, 720004, 720008, 720011, 740122),

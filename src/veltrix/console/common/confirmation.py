@@ -38,6 +38,7 @@ _NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "move_draw",
     "move_event",
     "move_slots",
+    "doubtful_slots",
     "change_vat",
     "reissue_invoices",
 )
@@ -66,6 +67,7 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     back_url: str = "",
     announced: Sequence[tuple[str, str, str]] | None = None,
     preselected: bool = True,
+    lines: Sequence[tuple[str, str]] = (),
     options: Sequence[tuple[str, str]] = (),
 ) -> HttpResponse:
     """Render the confirmation page whose texts are stored under `name`.
@@ -78,16 +80,12 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     - `offer_later_occurrences`: whether to offer applying the action to later occurrences of the series.
     - `preview`: the changes (`new`) and the affected occurrences (`dates`).
     - `tickets`: tickets as (number, name, price), of which one must be selected.
+    - `lines`: what the question is about, as (label, remark).
     - `back_url`: the URL of the previous page, if it differs from the form's URL.
     - `announced`: changes as (field, old, new), which can be announced with a note or made silently.
     """
     texts = visitor.text["questions"]
-    custom_notice = texts[name].get("mailed")  # replaces the standard sentence about who gets a mail
-    mail_notice = custom_notice or texts["mails" if people else "mails_zero"].format(count=people)
-    if fields.get("notify") == "no" and name == "later_dates":  # a silent change to later occurrences
-        mail_notice = texts["mails_zero"]
-    elif people or custom_notice:
-        mail_notice = visitor.mail_notice(f"{mail_notice} {texts[name].get('mail_content', '')}".strip())
+    mail_notice = _mail_notice(visitor, fields, name, people)
     control_fields = _CONTROL_FIELDS if announced is None else (*_CONTROL_FIELDS, "change_note")
     return visitor.page(
         "confirmation.html",
@@ -104,11 +102,23 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
         later=offer_later_occurrences,
         note=note,
         seats=tickets,
+        lines=lines,
         page_before=back_url,
         preview=preview,
         choice_text=texts["choices"][choice].format(money=money, who=who) if choice else "",
         **{part: text.format(told=mail_notice, who=who, money=money) for part, text in texts[name].items()},
     )
+
+
+def _mail_notice(visitor: Visitor, fields: Fields, name: str, people: int) -> str:
+    texts = visitor.text["questions"]
+    custom_notice = texts[name].get("mailed")  # replaces the standard sentence about who gets a mail
+    notice: str = custom_notice or texts["mails" if people else "mails_zero"].format(count=people)
+    if fields.get("notify") == "no" and name == "later_dates":  # a silent change to later occurrences
+        notice = texts["mails_zero"]
+    elif people or custom_notice:
+        notice = visitor.mail_notice(f"{notice} {texts[name].get('mail_content', '')}".strip())
+    return notice
 
 
 async def count_recipients(

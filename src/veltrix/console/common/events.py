@@ -176,7 +176,7 @@ def count_draw_tickets(event: EventOut, totals: EventSummary) -> int:
     """
     requested = totals.draw.requested if totals.draw else {}
     return sum(
-        requested.get(ticket_type.key, 0) for ticket_type in event.categories if ticket_type.addon_to is None
+        requested.get(ticket_type.key, 0) for ticket_type in event.categories if ticket_type.is_for_people
     )
 
 

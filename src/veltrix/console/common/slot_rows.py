@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import datetime
 from functools import cache
 from typing import NamedTuple
 
@@ -12,10 +13,27 @@ from veltrix.schemas.events import EventOut, ProgrammeItemOut, SlotRowOut
 from veltrix.schemas.slots import SlotList, SlotOut
 
 
+def start_ms(slot: SlotOut) -> int:
+    return round(datetime.fromisoformat(slot.start_time).timestamp() * 1000)
+
+
 class SlotRowView(NamedTuple):
     item: ProgrammeItemOut
     settings: SlotRowOut
     slots: list[SlotOut]
+
+    def is_closed(self, slot: SlotOut) -> bool:
+        """Whether the slot itself was cancelled, whatever became of its day."""
+        return int(slot.key.rpartition("/")[2]) in self.settings.closed
+
+    @property
+    def open_slots(self) -> list[SlotOut]:
+        return [slot for slot in self.slots if not self.is_closed(slot)]
+
+    @property
+    def shown_slots(self) -> list[SlotOut]:
+        """The slots that give the row its hours."""
+        return self.open_slots or self.slots
 
     @property
     def capacity(self) -> int:

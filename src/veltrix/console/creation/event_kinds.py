@@ -22,7 +22,7 @@ from veltrix.console.setup.event_presets import standard_text
 from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.hall_edits import hall_errors_at, parse_bounded_count, with_rows
 from veltrix.console.tickets.slot_forms import largest_party, parse_row_titles, row_settings
-from veltrix.console.tickets.slot_times import convert_legacy_times, times_on
+from veltrix.console.tickets.slot_times import RowTimes, convert_legacy_times, times_on
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import existing_times, local_time
 from veltrix.domain.seats.hall import parse_hall
@@ -55,6 +55,8 @@ class Blueprint(NamedTuple):
     series: _Body | None = None
     needs_days: bool = False
     """Whether the organizer chooses the days of a course on the next page."""
+    times: RowTimes | None = None
+    """The time slots of each room or host."""
 
 
 class KindForm(Row):
@@ -108,13 +110,12 @@ def date_fields(fields: Fields) -> list[str]:
     return ["begins", *(name for name in fields if name.startswith("begins."))]
 
 
-def _add_rooms(form: KindForm, event: _Body, day: date) -> dict[str, int]:
+def _add_rooms(form: KindForm, event: _Body, times: RowTimes) -> dict[str, int]:
     """Give the event a row of entry times for each room or host, or one row if the form names none.
 
     Return the factors of the number of bookable places, by their nouns in the summary.
     """
     zone = form.text("time_zone")
-    times = times_on(day, zone, form)
     settings = row_settings(form, times) | {"categories": [event["categories"][0]["key"]]}
     rooms = parse_row_titles(form.text("titles"), set())
     language = event["title"]["default"]
@@ -142,12 +143,13 @@ def _set_up_appointments(form: KindForm, event: _Body) -> Blueprint:
     A ticket is for one time slot. But with hosts whose slots are not exclusive, such as the teachers at a
     parents' evening, one ticket can book a slot with each host.
     """
-    factors = _add_rooms(form, event, form.first_day)
+    times = times_on(form.first_day, form.text("time_zone"), form)
+    factors = _add_rooms(form, event, times)
     if not form.text("exclusive"):
         event["seats_per_registration"] = 1
         if form.text("titles"):
             _sell_slots_as_addons(event)
-    return Blueprint(event, summary=form.product("appointments", **factors))
+    return Blueprint(event, summary=form.product("appointments", **factors), times=times)
 
 
 def _sell_slots_as_addons(event: _Body) -> None:
@@ -233,11 +235,14 @@ def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
     if not weekdays:
         raise invalid_body(FieldFault("/weekdays", "missing"))
     rule = f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}"
-    factors = _add_rooms(form, event, rrulestr(rule, dtstart=form.first_day)[0].date())
+    times = times_on(rrulestr(rule, dtstart=form.first_day)[0].date(), form.text("time_zone"), form)
+    factors = _add_rooms(form, event, times)
     if factors["times"] == 1 and not (form.text("titles") or form.text("exclusive")):
         del event["programme"]  # buyers have no time to choose
     summary = form.product("weekly", days=len(weekdays), rooms=factors["hosts"], times=factors["times"])
-    return Blueprint(event, summary=summary, series={"rule": rule, "changeable_until": _REBOOKING_DEADLINE_H})
+    return Blueprint(
+        event, summary=summary, series={"rule": rule, "changeable_until": _REBOOKING_DEADLINE_H}, times=times
+    )
 
 
 def with_row_per_time(event: _Body) -> _Body:

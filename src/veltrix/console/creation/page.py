@@ -45,6 +45,7 @@ from veltrix.console.setup.new_event import (
     create,
     validate_basics,
 )
+from veltrix.console.tickets.slot_corrections import ask_about_doubtful_times
 from veltrix.domain import limits
 from veltrix.domain.validation.event import is_time_zone
 from veltrix.organizers.drafts import DraftOut
@@ -134,6 +135,10 @@ class NewEventPages:
         language_fields = {f"language.{tag}": "1" for tag in visitor.request.branding.languages}
         try:
             blueprint = _blueprint(language_fields | fields, await _halls(visitor, fields), self._now())
+            if blueprint.times and (
+                question := ask_about_doubtful_times(visitor, None, fields, blueprint.times)
+            ):
+                return question
             response = await _create_blueprint(visitor, blueprint, fields)
         except Problem as problem:
             return await self._form(

@@ -43,7 +43,7 @@ from veltrix.formatting.markdown import markdown_to_html
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.formatting.time_parsing import typed_instant
 from veltrix.kit.parts import Badge, Tone
-from veltrix.messaging.message_schemas import MessageOut, MessagePage, MessageView
+from veltrix.messaging.message_schemas import MessageOut, MessagePage, MessageView, without_donors
 from veltrix.messaging.messages import MessagePreview
 from veltrix.ports.access import Scope
 from veltrix.registrations.lists import RegistrationPage
@@ -230,7 +230,7 @@ async def _form(
     body, languages = body_of(visitor, fields, event), languages_of(visitor, event)
     orders, preview = RegistrationPage([], None, 0, complete=True), None
     try:
-        orders = await search_orders(visitor, default_selection(event) | body["to"], _PREVIEW_RECIPIENTS_MAX)
+        orders = await _first_recipients(visitor, event, body["to"])
         preview = await _preview(visitor, event, body["texts"], fields)
     except Problem as error:
         problem = problem or error
@@ -278,6 +278,11 @@ async def _form(
         body=preview and mail_body(preview.html),
         is_tested=action == "test",
     )
+
+
+async def _first_recipients(visitor: Visitor, event: EventOut, to: Fields) -> RegistrationPage:
+    selection = default_selection(event) | without_donors(to, event.categories)
+    return await search_orders(visitor, selection, _PREVIEW_RECIPIENTS_MAX)
 
 
 async def _confirmation_page(

@@ -179,8 +179,8 @@ def shortcuts_of(
     """
     words = visitor.text["shortcuts"]
     status_labels = visitor.text["person_status"]
-    addon_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
-    admission_totals = [total for total in totals.tickets if total.category not in addon_keys]
+    admission_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
+    admission_totals = [total for total in totals.tickets if total.category in admission_keys]
     orders_by_payment_state = totals.payments.registrations if totals.payments else {}
     uses_guest_list = has_guest_list(event, totals) or bool(totals.registrations.get("declined"))
     ended_statuses = (*_ENDED_STATUSES, "declined") if uses_guest_list else _ENDED_STATUSES

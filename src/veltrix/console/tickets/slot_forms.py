@@ -38,7 +38,7 @@ _Body = dict[str, Any]
 
 def row_fields(event: EventOut, view: SlotRowView) -> Fields:
     """Return the initial values of the dialog that edits a row. A ticked checkbox has the value "1"."""
-    item, row, slots = view
+    item, row, slots = view.item, view.settings, view.shown_slots
     day_offset = date.fromisoformat(slots[0].start_time[:10]) - date.fromisoformat(event.starts_at[:10])
     return {
         "title": default_text(item.title),
@@ -77,12 +77,16 @@ def parse_row_titles(lines: str, used_keys: set[str]) -> list[tuple[str, str, st
     return rows
 
 
+def is_private(form: FormValues) -> bool:
+    # The dialog hides the choice for add-ons, but still submits it.
+    return bool(form.text("exclusive")) and form.text("kind") not in (AS_ADDON, SLOTS_ONLY)
+
+
 def row_settings(form: FormValues, times: RowTimes) -> _Body:
     """Return the times and places of a room or host, as the API's `slots` has them. Raises `Problem`."""
     capacity = parse_bounded_count("capacity", form.text("capacity"), limits.CAPACITY_MAX)
     settings = times.slot_fields | {"capacity": capacity}
-    # The dialog hides the choice for add-ons, but still submits it.
-    if not form.text("exclusive") or form.text("kind") in (AS_ADDON, SLOTS_ONLY):
+    if not is_private(form):
         return settings
     largest_group = min(capacity, limits.SEATS_PER_REGISTRATION_MAX)
     min_people = parse_bounded_count("min_people", form.text("min_people") or "1", largest_group)
@@ -114,10 +118,7 @@ def add_rows_patch(event: EventOut, form: FormValues, addon_title: str) -> _Body
 def change_row_patch(event: EventOut, form: FormValues, row: SlotRowOut, times: RowTimes) -> _Body:
     """Return the patch that applies the form to an existing row. Raises `Problem`."""
     body = _editable_fields(event)
-    item = _fill_item(_programme_item(body, row), times, form, form.text("title"), form.text("place"))
-    # Published slots may have bookings, so they must be cancelled instead of removed.
-    if item["slots"]["count"] < row.count and event.status != "draft":
-        raise invalid_body(FieldFault("/times", "slots_missing", {"given": form.text("title")}))
+    _fill_item(_programme_item(body, row), times, form, form.text("title"), form.text("place"))
     return _patch(event, body)
 
 
@@ -162,7 +163,8 @@ def _ticket_type_keys(event: EventOut, body: _Body, form: FormValues, addon_titl
     An entry time belongs to the admission ticket itself. Any other slot is booked with an add-on, which is
     added to `body` if necessary.
     """
-    admission_types = [type_body for type_body in body["categories"] if type_body["addon_to"] is None]
+    admission_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
+    admission_types = [type_body for type_body in body["categories"] if type_body["key"] in admission_keys]
     if form.text("kind") == AS_ENTRY_TIME:
         chosen = [
             key

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from veltrix.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
+from veltrix.console.common.confirmation import ask_confirmation, count_recipients
 from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
 from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names
@@ -22,6 +22,7 @@ from veltrix.console.common.text_edits import review_translations
 from veltrix.console.common.ticket_types import currency_of, ticket_types
 from veltrix.console.setup.settings_dialogs import programme_days
 from veltrix.console.tickets.form_values import Row as FormValues
+from veltrix.console.tickets.slot_corrections import ask_about_doubtful_times, with_cancelled_slots
 from veltrix.console.tickets.slot_forms import (
     AS_ADDON,
     AS_ENTRY_TIME,
@@ -59,7 +60,11 @@ class SlotPages:
     @console_page("GET", "/events/{event}/slots", "slots", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
-        rows = (await read_slot_rows(visitor, event)).values()
+        all_rows = (await read_slot_rows(visitor, event)).values()
+        named = await _named_slots(
+            visitor, event, [slot for row in all_rows if not row.open_slots for slot in row.slots]
+        )
+        rows = [row for row in all_rows if row.open_slots or any(slot.key in named for slot in row.slots)]
         booked = [slot for row in rows if row.settings.exclusive for slot in row.slots if slot.taken]
         # The first ticket in each exclusive slot names the party.
         parties = {
@@ -93,6 +98,10 @@ class SlotPages:
             return await _form(visitor, event, None, fields)
         with on_problem(_form, visitor, event, None, fields):
             patch = add_rows_patch(event, FormValues(fields, original={}), visitor.text["slots"]["category"])
+            if question := ask_about_doubtful_times(
+                visitor, event, fields, _submitted_times(event, None, fields)
+            ):
+                return question
             await _save(visitor, event, patch, fields)
         return visitor.redirect(_path(event), "saved")
 
@@ -101,6 +110,10 @@ class SlotPages:
         event = await read_event(visitor)
         rows = await read_slot_rows(visitor, event)
         row = _row_in_path(visitor, rows)
+        named = await _named_slots(visitor, event, list(filter(row.is_closed, row.slots)))
+        row = row._replace(
+            slots=[slot for slot in row.slots if slot.key in named or not row.is_closed(slot)] or row.slots
+        )
         bookings = defaultdict(list)
         for booking in await _bookings(visitor, event, row.slots):
             bookings[booking.slot].append(booking)
@@ -120,15 +133,18 @@ class SlotPages:
         if "preview" in fields:
             return await _form(visitor, event, row, fields)
         with on_problem(_form, visitor, event, row, fields):
-            times = _submitted_times(event, row, fields)
+            typed = _submitted_times(event, row, fields)
+            times = with_cancelled_slots(event, row, typed)
             patch = change_row_patch(event, FormValues(fields, original={}), row.settings, times)
             if review := await review_translations(visitor, event, fields, patch):
                 return review
-            if not has_confirmed(fields) and (
+            if question := ask_about_doubtful_times(visitor, event, fields, typed, row):
+                return question
+            if "move_slots" not in fields.get("sure", "") and (
                 order_count := await _count_affected_orders(visitor, event, row, times, fields)
             ):
                 return ask_confirmation(
-                    visitor, event, fields, "move_slots", order_count, _format_times(visitor, event, times)
+                    visitor, event, fields, "move_slots", order_count, _format_times(visitor, event, typed)
                 )
             await _save(visitor, event, patch, fields)
         return visitor.redirect(_path(event, row), "saved")
@@ -136,16 +152,19 @@ class SlotPages:
     @console_page("GET", f"{_ROW_PATH}/cancel", "cancelSlotsForm", Scope.WRITE)
     async def cancel_form(self, visitor: Visitor) -> HttpResponse:
         event, row = await _event_and_row(visitor)
-        return await _cancel_dialog(visitor, event, row, visitor.query.get("slot", ""))
+        return await _cancel_dialog(visitor, event, row, {"slot": visitor.query.get("slot", "")})
 
     @console_form(f"{_ROW_PATH}/cancel", "cancelSlots", Scope.WRITE)
     async def cancel(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Cancel one slot or the rest of a row. Slots that cannot have bookings are simply closed."""
         (event, row), slot_key = await _event_and_row(visitor), fields.get("slot", "")
         slots = _slots_to_cancel(visitor, event, row, slot_key)
-        with on_problem(_cancel_dialog, visitor, event, row, slot_key):
+        with on_problem(_cancel_dialog, visitor, event, row, fields):
             if _can_have_bookings(event):
-                body = {"slots": [slot.key for slot in slots]}
+                body = {
+                    "slots": [slot.key for slot in slots],
+                    "note": " ".join(fields.get("note", "").split()),
+                }
                 await visitor.api.post(f"/v1/events/{event.id}/slots/cancel", body, key=fields.get("key", ""))
             else:
                 # A slot's key has the form ROW/NUMBER.
@@ -193,7 +212,9 @@ def _slots_to_cancel(visitor: Visitor, event: EventOut, row: SlotRowView, slot_k
     if slot_key:
         return [slot for slot in row.slots if slot.key == slot_key]
     now_ms = visitor.fmt.now_ms if _can_have_bookings(event) else 0
-    return [slot for slot in row.slots if not is_reached(event.actual(slot.end_time), now_ms)] or row.slots
+    return [
+        slot for slot in row.shown_slots if not is_reached(event.actual(slot.end_time), now_ms)
+    ] or row.slots
 
 
 async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields: Fields) -> None:
@@ -203,7 +224,14 @@ async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields
         )
 
 
-async def _bookings(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut]) -> list[SlotBooking]:
+async def _named_slots(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut]) -> set[str]:
+    """Return the keys of those slots that any order names. Pages hide the other cancelled slots."""
+    return {booking.slot for booking in await _bookings(visitor, event, slots, ended="true")}
+
+
+async def _bookings(
+    visitor: Visitor, event: EventOut, slots: Sequence[SlotOut], ended: str = "false"
+) -> list[SlotBooking]:
     """Return the bookings of some slots, by filtering those of their common row or else of the event."""
     row_keys = {slot.item for slot in slots}
     row_key = row_keys.pop() if len(row_keys) == 1 else ""
@@ -213,7 +241,7 @@ async def _bookings(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut])
     while slots and _can_have_bookings(event):
         path = f"/v1/events/{event.id}/slots/bookings"
         page = await visitor.api.read(
-            SlotBookingPage, path, item=row_key, limit=limits.PAGE_MAX_ROWS, cursor=cursor
+            SlotBookingPage, path, item=row_key, limit=limits.PAGE_MAX_ROWS, cursor=cursor, ended=ended
         )
         bookings += [booking for booking in page.items if booking.slot in keys]
         if not (cursor := page.next_cursor or ""):
@@ -224,7 +252,7 @@ async def _bookings(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut])
 def _submitted_times(event: EventOut, row: SlotRowView | None, fields: Fields) -> RowTimes:
     stays_on_day = row is not None and row.settings.day == fields.get("day")
     return row_times(
-        event, FormValues(fields, original={}), row.slots[0].start_time if row and stays_on_day else ""
+        event, FormValues(fields, original={}), row.shown_slots[0].start_time if row and stays_on_day else ""
     )
 
 
@@ -287,14 +315,15 @@ async def _form(
         faults=faults,
         days=days or programme_days(visitor, event),
         currency=currency_of(event),
-        tickets=[ticket_type.last for ticket_type in ticket_types(event) if not ticket_type.is_extra],
+        tickets=[ticket_type.last for ticket_type in ticket_types(event) if ticket_type.last.is_for_people],
         resolved=times_preview,
     )
 
 
 async def _cancel_dialog(
-    visitor: Visitor, event: EventOut, row: SlotRowView, slot_key: str, problem: Problem | None = None
+    visitor: Visitor, event: EventOut, row: SlotRowView, fields: Fields, problem: Problem | None = None
 ) -> HttpResponse:
+    slot_key = fields.get("slot", "")
     slots = _slots_to_cancel(visitor, event, row, slot_key)
     if not slots:
         raise Problem("not_found")
@@ -306,6 +335,8 @@ async def _cancel_dialog(
         event=event,
         row=row,
         only=slot_key,
+        fields=fields,
+        note_max_chars=limits.CHANGE_NOTE_MAX_CHARS,
         slots=slots,
         back=_path(event, row),
         booked=len(

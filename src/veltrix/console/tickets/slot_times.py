@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from veltrix.console.common.pages import Fields
-from veltrix.console.common.slot_rows import SlotRowView
+from veltrix.console.common.slot_rows import SlotRowView, start_ms
 from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.hall_edits import parse_bounded_count
 from veltrix.domain import limits
@@ -41,6 +41,17 @@ class RowTimes(NamedTuple):
     slot_fields: dict[str, Any]
     """The fields to set on the item's `slots` object."""
 
+    @classmethod
+    def of(cls, starts_ms: list[int], minutes: int, first_time: str) -> RowTimes:
+        offsets = [(at_ms - starts_ms[0]) // _MINUTE_MS for at_ms in starts_ms]
+        is_consecutive = all(later - earlier == minutes for earlier, later in pairwise(offsets))
+        return cls(
+            starts_ms,
+            starts_ms[-1] + minutes * _MINUTE_MS,
+            {"time": first_time},
+            {"minutes": minutes, "count": len(offsets)} | ({} if is_consecutive else {"offsets": offsets}),
+        )
+
 
 class _Entry(NamedTuple):
     """A start or a period in the field `times`."""
@@ -57,11 +68,11 @@ def convert_legacy_times(fields: Fields) -> Fields:
 
 def time_fields(view: SlotRowView) -> Fields:
     """Return the form's values for a row's times. A long run of evenly spaced slots becomes a period."""
-    row = view.settings
-    gaps = [later - earlier for earlier, later in pairwise(row.offsets)] or [row.minutes] * (row.count - 1)
+    row, slots = view.settings, view.shown_slots
+    gaps = [(later - earlier) // _MINUTE_MS for earlier, later in pairwise(map(start_ms, slots))]
     step = max(row.minutes, min(gaps, default=0))
-    runs = [view.slots[:1]]
-    for gap, slot in zip(gaps, view.slots[1:], strict=False):
+    runs = [slots[:1]]
+    for gap, slot in zip(gaps, slots[1:], strict=False):
         if gap != step:
             runs.append([])
         runs[-1].append(slot)
@@ -69,7 +80,7 @@ def time_fields(view: SlotRowView) -> Fields:
     pause = 0
     for run in runs:
         starts = [slot.start_time[11:16] for slot in run]  # HH:MM of the ISO timestamp
-        if row.offsets and len(run) <= limits.LISTED_SLOT_TIMES_MAX:
+        if row.offsets and gaps and len(run) <= limits.LISTED_SLOT_TIMES_MAX:
             entries += starts
         else:
             entries.append(f"{starts[0]}-{run[-1].end_time[11:16]}")
@@ -106,14 +117,8 @@ def times_on(day: date, zone: str, form: Row) -> RowTimes:
     for entry, period in zip(entries, periods, strict=True):
         start = (instant_ms(period.starts_at, zone) - first_ms) // _MINUTE_MS
         starts.update(range(start, start + period.minutes - minutes + 1, step) if entry.end else [start])
-    offsets = sorted(starts)
-    is_consecutive = all(later - earlier == minutes for earlier, later in pairwise(offsets))
-    return RowTimes(
-        [first_ms + offset * _MINUTE_MS for offset in offsets],
-        first_ms + (offsets[-1] + minutes) * _MINUTE_MS,
-        {"time": f"{entries[0].start:%H:%M}"},
-        {"minutes": minutes, "count": len(offsets)} | ({} if is_consecutive else {"offsets": offsets}),
-    )
+    starts_ms = [first_ms + offset * _MINUTE_MS for offset in sorted(starts)]
+    return RowTimes.of(starts_ms, minutes, f"{entries[0].start:%H:%M}")
 
 
 def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
@@ -142,9 +147,9 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     # Slots after midnight fall on the next calendar date: at an event from Friday 20:00 to Saturday 04:00,
     # "Friday, 01:00" means Saturday 01:00.
     is_overnight = slot_start < day_start and slot_start + _DAY < day_end < day_start + _DAY
-    # The assumption also holds on the event's first date if that night is nearer to the event than the
-    # morning, and for an edited row that was already at night.
-    is_night_nearer = slot_start + _DAY - day_end < day_start - slot_start
+    # The assumption also holds on the event's first date if that night follows the event and is nearer to it
+    # than the morning, and for an edited row that was already at night.
+    is_night_nearer = timedelta() <= slot_start + _DAY - day_end < day_start - slot_start
     was_after_midnight = (bool(listed_day) or day_number == 1) and previous_start[
         :10
     ] == f"{(slot_start + _DAY).date()}"

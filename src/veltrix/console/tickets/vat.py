@@ -144,7 +144,9 @@ async def _page(
         fields=fields,
         faults=faults or {},
         own_rates=[text_of(ticket.last.title, visitor) for ticket in types_with_other_vat(event)],
-        sold_options=await _sold_options(visitor, event, {category.key for category in event.categories}),
+        sold_options=await _sold_options(
+            visitor, event, {kind.key for kind in event.categories if not kind.is_donation}
+        ),
         asks_reason=lacks_exemption_reason(visitor, await invoice_details(visitor)),
         tax_hint=await receipts_hint(visitor),
     )

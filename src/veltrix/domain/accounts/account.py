@@ -207,6 +207,8 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     """The ids of payments made with a provider's test key."""
     separates_test_money: bool = False
     """Whether test payments never stand in for real money in a refund."""
+    keeps_donations: bool = False
+    """Whether what is kept of a cancelled donation is charged as a donation, not as a fee."""
 
     @property
     def has_mixed_money(self) -> bool:

@@ -370,6 +370,10 @@ class Cancel:
     """Whether the buyer can still keep the registration by confirming their e-mail address."""
     returned: bool | UnsetType = UNSET
     """The buyer returns the ticket at the box office, which costs the same as cancelling it online."""
+    together: tuple[int, ...] | UnsetType = UNSET
+    """Further tickets that are cancelled with `seat`: all of them, or none."""
+    note: str | UnsetType = UNSET
+    """What the organizer tells the holders of a cancelled time slot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -387,6 +391,8 @@ class Move:
     """The new time slot. The price stays if the ticket type does."""
     together: tuple[int, ...] | UnsetType = UNSET
     """Further tickets that move to the same slot and keep their types: all of them, or none."""
+    whole_category: bool | UnsetType = UNSET
+    """Whether the organizer also changes the order's other tickets of the same type."""
 
 
 @dataclass(frozen=True, slots=True)

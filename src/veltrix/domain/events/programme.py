@@ -42,6 +42,8 @@ class SlotRow:
     """Whether an order has its slot to itself, even if places remain."""
     min_people: int = field(default=1, metadata=ADDED_LATER)
     """The smallest group for which a buyer can order an exclusive slot."""
+    surplus: tuple[int, ...] = field(default=(), metadata=ADDED_LATER)
+    """Those of `closed` that a correction of the times left over. They stay closed in copies."""
 
     def offset_minutes(self, position: int) -> int:
         return self.offsets[position] if position < len(self.offsets) else position * self.minutes

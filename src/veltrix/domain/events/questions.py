@@ -118,6 +118,24 @@ class Form:
     def file_keys(self) -> list[str]:
         return [question.key for question in self.questions if question.kind is QuestionKind.FILE]
 
+    @property
+    def donor_keys(self) -> set[str]:
+        """The keys of the questions for somebody who only donates: the consents and permissions."""
+        keys = set[str]()
+        for question in self.questions:
+            is_consent = (
+                question.required if question.kind is QuestionKind.BOOLEAN else question.kind in CHECKBOXES
+            )
+            if is_consent and (not question.only_if or question.only_if.question in keys):
+                keys.add(question.key)
+        return keys
+
+    def for_donors(self) -> Form:
+        """Return a copy that still accepts all answers, but requires only those that donors are asked for."""
+        keys = self.donor_keys
+        questions = (each if each.key in keys else replace(each, required=False) for each in self.questions)
+        return replace(self, questions=tuple(questions))
+
     def with_deferrable_files(self) -> Form:
         """Return a copy in which all files can be uploaded later, for organizers and recipients of a
         transfer.

@@ -121,9 +121,12 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
 
     An increase is charged to the present holder. A fee is shared by the orders that were charged the price.
     """
-    claims = [claim for claim in books.charges if claim.seat == ticket.number]
     price_minor = ticket.price_minor if is_charged(registration, ticket) else 0
     fee_minor = ticket.fee_minor
+    if ticket.donation and ticket.kept_minor and books.keeps_donations:
+        price_minor, fee_minor = ticket.kept_minor, fee_minor - ticket.kept_minor
+        _donate_undecided(books, ticket)
+    claims = [claim for claim in books.charges if claim.seat == ticket.number]
     if not (claims or price_minor or fee_minor):
         return
     # `rates` holds (ticket type, VAT rates). A charged ticket keeps its rates until its type changes.
@@ -159,6 +162,15 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
             books.charge(Claim(ticket.number, order, Pot.FEE), part_minor)
     elif increase_minor < 0:
         _lower_charges(books, fee_claims, -increase_minor)
+
+
+def _donate_undecided(books: Bookkeeper, donation: Ticket) -> None:
+    """Make a kept donation's undecided money a donation again, of the order that gave it."""
+    for position, amount_minor in list(books.funds.items()):
+        if (position.seat, position.pot) == (donation.number, Pot.UNDECIDED):
+            donated = position._replace(pot=Pot.PRICE)
+            books.move(position, donated, amount_minor)
+            books.charge(donated.claim, amount_minor)
 
 
 def _has_lapsed(event: Event, registration: Registration, ticket: Ticket) -> bool:

@@ -84,6 +84,7 @@ class Bookkeeper:
         self.origin = account.origin
         self.test_payments = account.test_payments
         self._separates_test_money = account.separates_test_money
+        self.keeps_donations = account.keeps_donations
         self.lapsed = {
             Claim(price.seat, price.order, Pot.PRICE): price.amount_minor for price in account.lapsed
         }
@@ -111,6 +112,7 @@ class Bookkeeper:
             self.test_payments
             and tuple(payment for payment in self.payments if payment in self.test_payments),
             self._separates_test_money,
+            self.keeps_donations,
         )
 
     def charge(self, claim: Claim, amount_minor: int) -> None:

@@ -3,6 +3,7 @@
 Ada cancels a paid €40 ticket. If the terms refund 75%, its fee (`Ticket.kept_minor`) becomes €10; a fee of 0
 means a full refund. Without terms, the fee stays `UNSET` and her money is "undecided", until the organizer
 refunds it (`waive_undecided`) or keeps it (`retain_undecided`). A fee never exceeds the money paid.
+What is kept of a donation is decided in the same way, but `allocation.py` charges it as a donation.
 
 The functions get a registration `before` and `after` a change, such as cancelling the tickets with these
 `numbers`, and modify the tickets (`seats`) of `after`. The caller then runs `allocation.settle`, which sorts
@@ -140,7 +141,8 @@ def charge_downgrade_fee(
         next(ticket for ticket in version.seats if ticket.number == number) for version in (before, after)
     )
     difference_minor = old_ticket.price_minor - new_ticket.price_minor
-    if difference_minor <= 0 or not is_confirmed_ticket(before, old_ticket):
+    is_exempt = old_ticket.donation and rules >= Fix.DONATION_IS_NO_FEE.since
+    if difference_minor <= 0 or is_exempt or not is_confirmed_ticket(before, old_ticket):
         return
     percent = (
         cancellation_refund_percent(event.spec, before, now_ms, old_ticket)

@@ -63,9 +63,7 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
                 promised.append(PromisedRefund(old_spec.full_refund.until_ms, current_percent))
     type_pairs = [
         (old_ticket.category, new_ticket.category)
-        for old_ticket, new_ticket in zip(
-            old.tickets_and_donations(), new.tickets_and_donations(), strict=False
-        )
+        for old_ticket, new_ticket in zip(old.rebooked_items(), new.tickets_and_donations(), strict=False)
     ]
     return MovedTerms(
         cap_refund_deadlines(best_steps(promised), target.planned_start_ms()) or UNSET,

@@ -14,12 +14,13 @@ from enum import Enum, auto
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Funds, Pot
-from veltrix.domain.events.event import EventSpec, FullRefund
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, FullRefund
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.refunds import cancellation_refund_percent, has_full_refund_offer, may_return
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.slots.private import too_small_rest
 from veltrix.domain.slots.schedule import has_begun_slot, is_attended
 
 
@@ -63,9 +64,12 @@ def judge_return(
     now_ms: int,
     by: ReturnedBy = ReturnedBy.CONTACT,
     rules: int = NEWEST_RULES,
+    together: Sequence[Ticket] = (),
 ) -> ReturnVerdict:
-    """Decide the return of a ticket with its group and add-ons, or of the whole order for None."""
-    items = order.active_tickets() if ticket is None else order.returned_with(ticket)
+    """Decide the return of some tickets with their groups and add-ons, or of the whole order for None."""
+    named = (ticket, *together) if ticket else ()
+    returned = {item.number: item for each in named for item in order.returned_with(each)}
+    items = list(returned.values()) or order.active_tickets()
     ends_last_ticket = ticket is not None and all(other in items for other in order.tickets())
     if ends_last_ticket and order.status not in SEATED and rules >= Fix.DONATION_IS_NO_TICKET.since:
         items = order.active_tickets()  # a donation alone waits for no seat, draw or approval
@@ -73,8 +77,10 @@ def judge_return(
     if by is ReturnedBy.CONTACT:
         of_others = _transferred_items(order) | donations_of_others(order, rules)
         items = [item for item in items if item.number not in of_others]
-        if ticket and ticket.number in of_others:
-            refusal = refusal or (Refusal.UNKNOWN_SEAT, f"ticket {ticket.number} was passed on")
+        if passed_on := [each.number for each in named if each.number in of_others]:
+            refusal = refusal or (Refusal.UNKNOWN_SEAT, f"ticket {passed_on[0]} was passed on")
+    if by in (ReturnedBy.CONTACT, ReturnedBy.ATTENDEE) and (detail := too_small_rest(spec, order, items)):
+        refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, detail)
     percents = {
         item.number: percent
         for item in items
@@ -87,7 +93,10 @@ def judge_return(
             percents = {}
         elif by is not ReturnedBy.BOX_OFFICE and items and order.status is RegistrationStatus.CONFIRMED:
             refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
-    unpromised = _unpromised(spec, order, ticket, by, rules) & {item.number for item in items}
+    unpromised = {
+        number for each in (ticket, *together) for number in _unpromised(spec, order, each, by, rules)
+    }
+    unpromised &= {item.number for item in items}
     return ReturnVerdict(by, items, percents, unpromised, refusal)
 
 
@@ -148,7 +157,17 @@ def full_refund_for(spec: EventSpec, order: Registration, now_ms: int) -> FullRe
 
 def spared_donations(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
     """Return the numbers of the donations, which a refund of tickets leaves alone."""
-    return {item.number for item in order.donations() if rules >= Fix.UNIFORM_RETURNS.since}
+    donations = order.donations(with_ended=bool(order.account and order.account.keeps_donations))
+    return {item.number for item in donations if rules >= Fix.UNIFORM_RETURNS.since}
+
+
+def kept_donations(event: Event, order: Registration) -> set[int]:
+    """Return the numbers of the donations that stayed when a cancelled event's tickets were refunded."""
+    if event.status is not EventStatus.CANCELLED or order.account is UNSET:
+        return set()
+    paid_minor = order.account.funds_minor(Pot.PRICE) - donated_minor(order)
+    is_refunded = paid_minor < sum(item.price_minor for item in order.places() if item.has_place)
+    return {part.seat for part in donated_funds(order) if is_refunded}
 
 
 def donated_funds(order: Registration, rules: int = NEWEST_RULES) -> list[Funds]:

@@ -92,7 +92,7 @@ class Ticket:
     visits: tuple[Visits, ...] | UnsetType = UNSET
     """The check-ins on each check-in list. `checked_in_ms` is the first of all."""
     kept_minor: int | UnsetType = UNSET
-    """The cancellation fee: 0 for a full refund, and unset until a fee is decided."""
+    """The cancellation fee, or what stays a donation: 0 for a full refund, and unset until it is decided."""
     claimed: bool | UnsetType = UNSET
     """Whether `holder` has risen without a transfer to somebody else."""
     promised_minor: int | UnsetType = UNSET
@@ -133,6 +133,8 @@ class Ticket:
     """Set if the ticket type is a donation and admits nobody."""
     terms: GrantedTerms | UnsetType = UNSET
     """Its own refund rights, in addition to those of its order."""
+    smallest_group: int | UnsetType = UNSET
+    """The smallest group of its private slot when the slot was booked (since rules 15)."""
 
     @property
     def admits(self) -> bool:
@@ -143,6 +145,11 @@ class Ticket:
     def kind(self) -> str:
         """The ticket type's key, combined with the time slot's key if the ticket has a slot."""
         return self.category if self.slot is UNSET else ticket_kind_key(self.category, self.slot)
+
+    @property
+    def party(self) -> int | str:
+        """A key shared by people who come together: on one group ticket, or in one private slot."""
+        return self.slot if self.slot and self.smallest_group else self.part_of or self.number
 
     @property
     def covered_minor(self) -> int:
@@ -240,6 +247,11 @@ class OrderItems:
         """Return the items whose holders have their own address or personal data."""
         return [item for item in self.seats if (item.active or with_ended) and (item.box or item.person)]
 
+    def rebooked_items(self) -> list[Ticket]:
+        """Return the tickets and donations that a rebooking has moved. Rules before 13 marked none."""
+        items = self.tickets_and_donations()
+        return [item for item in items if item.rebooked] or items
+
     def with_addons(self, number: int | None) -> list[Ticket]:
         """Return a ticket and all add-ons that it has ever had."""
         return [item for item in self.seats if number == (item.addon.ticket if item.addon else item.number)]
@@ -271,6 +283,10 @@ class OrderItems:
         """Return a group ticket's members, the priced one first, or just the ticket if it has no group."""
         leader_number = ticket.part_of or ticket.number
         return [other for other in self.seats if leader_number in (other.number, other.part_of)]
+
+    def party_of(self, ticket: Ticket) -> list[Ticket]:
+        """Return the active tickets of the people who come with this ticket, including itself."""
+        return [other for other in self.tickets() if other.party == ticket.party]
 
     def returned_with(self, ticket: Ticket) -> list[Ticket]:
         """Return what is cancelled with a ticket: its group and the group's active add-ons."""

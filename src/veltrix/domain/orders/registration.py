@@ -13,8 +13,8 @@ registrations keep their bytes. "Rules 10" is version 10 of the business rules.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
@@ -351,6 +351,10 @@ class Registration(OrderItems):
     def is_passed_on(self) -> bool:
         """Whether the registration was transferred away from its original buyer."""
         return not self.is_current_holder(1)
+
+    def with_items(self, change: Callable[[Ticket], Ticket]) -> Registration:
+        """Return a copy in which each item has passed through `change`."""
+        return replace(self, seats=tuple(map(change, self.seats)))
 
     def set_tickets(self, tickets: tuple[Ticket, ...]) -> None:
         """Replace the tickets, and derive a confirmed registration's deadline from its held add-ons."""

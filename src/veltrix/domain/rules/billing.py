@@ -98,6 +98,7 @@ def charged_to(
     charges = [charge for charge in account.charges if charge.order == order]
     if order == account.order and not is_event_cancelled:
         charges += _free_charges(order, registration)
+    donations = {item.number for item in registration.donations(with_ended=True) if account.keeps_donations}
     slot_keys = {ticket.number: ticket.slot for ticket in registration.seats if names_slots}
     downgraded_numbers = {
         ticket.number
@@ -114,7 +115,7 @@ def charged_to(
     # the organizer has yet to keep or refund.
     for charge in sorted(charges, key=lambda charge: charge.seat):
         for line in _lines_of(event, charge, find_slot(event.spec, slot_keys.get(charge.seat)), language):
-            if charge.pot is Pot.PRICE and not is_event_cancelled:
+            if charge.pot is Pot.PRICE and (not is_event_cancelled or charge.seat in donations):
                 price_line = (
                     replace(line, category=invoiced_types[charge.seat])
                     if charge.seat in invoiced_types

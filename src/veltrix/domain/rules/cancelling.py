@@ -39,6 +39,7 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.holds import ask_to_confirm
 from veltrix.domain.rules.lookup import (
     active_ticket,
+    announce_further_items,
     find_registration,
     link_covers,
     next_version,
@@ -93,26 +94,18 @@ def cancel(context: Context, body: Cancel) -> StepResult:
             after.entry = after.entry and replace(after.entry, listed=False)
     kind = FactKind.REGISTRATION_CANCELLED if ends_order else FactKind.REGISTRATION_SEAT_CANCELLED
     fact = context.fact(kind, after, seat=None if ends_order else verdict.items[0].number, reason=reason)
+    fact.note = body.note or None
     result = accepted(fact, *confirm_if_paid(context, after, reason))
-    if body.seat is None and not ends_order and context.has(Fix.UNIFORM_RETURNS):
-        result.then = partial(_announce_further_tickets, context, after.id, verdict, reason)
+    if (body.seat is None or body.together) and not ends_order and context.has(Fix.UNIFORM_RETURNS):
+        further = [
+            item.number
+            for item in verdict.items[1:]
+            if not item.part_of and not (item.addon and item.addon.ticket in verdict.numbers)
+        ]
+        if further and context.has(Fix.ONE_NOTICE):
+            fact.together = (verdict.items[0].number, *further)
+        result.then = partial(announce_further_items, context, fact, further)
     return result
-
-
-def _announce_further_tickets(
-    context: Context, order_id: str, verdict: ReturnVerdict, reason: str | None
-) -> StepResult:
-    """Add a fact for each further ticket of an order that remains, so that guests and webhooks hear of it."""
-    order = context.event_state.registrations[order_id]
-    assert order is not None, "its tickets were just cancelled"
-    facts = []
-    for item in verdict.items[1:]:
-        if not (item.addon or item.part_of):
-            order = next_version(context, order)
-            facts.append(
-                context.fact(FactKind.REGISTRATION_SEAT_CANCELLED, order, seat=item.number, reason=reason)
-            )
-    return accepted(*facts)
 
 
 def _mark_suspicious(after: Registration) -> None:
@@ -124,22 +117,22 @@ def _mark_suspicious(after: Registration) -> None:
 def _verdict(context: Context, registration: Registration, body: Cancel) -> ReturnVerdict | StepResult:
     """An attendee's link, for which `envelope.seat` is set, gives access only to that attendee's ticket."""
     is_attendee = context.envelope.seat is not None
-    ticket = None
-    if body.seat is not None:
-        ticket = active_ticket(registration, body.seat)
+    tickets = []
+    for number in () if body.seat is None else (body.seat, *(body.together or ())):
+        ticket = active_ticket(registration, number)
         if ticket is None or not link_covers(context, ticket):
-            return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
+            return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
         if is_attendee and len(registration.group_of(ticket)) > 1:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact returns a group ticket")
-    elif is_attendee:
+        tickets.append(ticket)
+    if is_attendee and not tickets:
         return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
     if context.by_registrant:
         by = ReturnedBy.ATTENDEE if is_attendee else ReturnedBy.CONTACT
     else:
         by = ReturnedBy.BOX_OFFICE if body.returned else ReturnedBy.ORGANIZER
-    verdict = judge_return(
-        context.event.spec, registration, ticket, context.now_ms, by, context.state.rules_version
-    )
+    first, rules = next(iter(tickets), None), context.state.rules_version
+    verdict = judge_return(context.event.spec, registration, first, context.now_ms, by, rules, tickets[1:])
     return refused(*verdict.refusal) if verdict.refusal else verdict
 
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
+from functools import partial
 
 from msgspec import UNSET, UnsetType
 
@@ -38,6 +39,7 @@ from veltrix.domain.orders.groups import seat_count
 from veltrix.domain.orders.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.passes import pass_terms_of
+from veltrix.domain.policies import Policy
 from veltrix.domain.rules.addons import move_conflict
 from veltrix.domain.rules.admission import (
     closed_refusal,
@@ -51,6 +53,7 @@ from veltrix.domain.rules.admission import (
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import (
     active_ticket,
+    announce_further_items,
     find_active_registration,
     find_any_registration,
     next_version,
@@ -60,6 +63,7 @@ from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules.slots.choosing import chosen_slot
 from veltrix.domain.rules.transfers import with_new_code
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.slots.private import broken_group, private_party
 from veltrix.domain.slots.schedule import is_attended
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.waitlist_promotion import can_extend, hold_s, seated_addon
@@ -69,7 +73,8 @@ def move(context: Context, body: Move) -> StepResult:
     """Move a ticket or an add-on to another slot, or to another ticket type at that type's price.
 
     It needs a free seat that nobody waits for. A ticket keeps its add-ons, so they must fit the new type.
-    A group ticket moves as a whole. The tickets in `body.together` move to the same slot but keep their type.
+    A group ticket moves as a whole. The tickets in `body.together` move to the same slot but keep their type,
+    and so does the rest of a private slot's group if the buyer asks.
     """
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, StepResult):
@@ -78,21 +83,17 @@ def move(context: Context, body: Move) -> StepResult:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
     after = next_version(context, registration)
     needed_seats = Counter[str]()
-    # A group ticket is stored as one ticket per person, and the others point to the first (their leader).
-    group_leaders = {ticket.number: ticket.part_of for ticket in registration.seats if ticket.part_of}
-    requested_numbers = [group_leaders.get(number, number) for number in (body.seat, *(body.together or ()))]
-    body = replace(body, seat=requested_numbers[0])
-    # Move the requested tickets and then the other members of their groups, each only once.
-    for number in dict.fromkeys(
-        requested_numbers
-        + [number for number, leader in group_leaders.items() if leader in requested_numbers]
-    ):
-        moved = _move_ticket(context, after, number, body, needed_seats)
+    if (named := registration.find_item(body.seat)) and named.part_of:
+        body = replace(body, seat=named.part_of)
+    for number, type_key in _moved_items(context, registration, body).items():
+        moved = _move_ticket(context, after, number, type_key, body.slot, needed_seats)
         if isinstance(moved, StepResult):
             return moved
         after.seats = tickets_with(after, moved)
     if after.seats == registration.seats:
         return accepted()
+    if refusal := _private_slot_refusal(context, registration, after):
+        return refusal
     old_ticket, new_ticket = (active_ticket(version, body.seat) for version in (registration, after))
     if old_ticket and new_ticket and old_ticket.category != new_ticket.category:
         if context.by_registrant:
@@ -123,12 +124,55 @@ def move(context: Context, body: Move) -> StepResult:
         ):
             return refusal
     grant_paid_addons(context, after)
+    return _accept_move(context, registration, after, body)
+
+
+def _accept_move(context: Context, before: Registration, after: Registration, body: Move) -> StepResult:
     fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat)
-    return accepted(fact, *confirm_if_paid(context, after))
+    further = [
+        item.number
+        for item in after.priced_units()
+        if item.number != body.seat and item.kind != before.item(item.number).kind
+    ]
+    if further and context.has(Fix.ONE_NOTICE):
+        fact.together = (body.seat, *further)
+    result = accepted(fact, *confirm_if_paid(context, after))
+    if body.whole_category:
+        result.then = partial(announce_further_items, context, fact, further)
+    return result
+
+
+def _moved_items(context: Context, order: Registration, body: Move) -> dict[int, str | None]:
+    """Return the numbers that move, further members of group tickets last, each with its new type if any."""
+    retyped, numbers = [body.seat], list(body.together or ())
+    named = active_ticket(order, body.seat)
+    if named and body.whole_category and not context.by_registrant:
+        retyped += [item.number for item in order.priced_units() if item.category == named.category]
+    if named and body.slot not in (UNSET, named.slot) and _binds_private_groups(context, order):
+        numbers += [member.number for member in private_party(context.event.spec, order, named)]
+    # A group ticket is stored as one ticket per person, and the others point to the first (their leader).
+    leaders = {ticket.number: ticket.part_of for ticket in order.seats if ticket.part_of}
+    numbers = [leaders.get(number, number) for number in retyped + numbers]
+    numbers += [number for number, leader in leaders.items() if leader in numbers]
+    return {number: body.category if leaders.get(number, number) in retyped else None for number in numbers}
+
+
+def _binds_private_groups(context: Context, order: Registration) -> bool:
+    return context.has(Fix.PRIVATE_GROUPS) and context.enforces(Policy.SMALLEST_GROUP) and not order.visit
+
+
+def _private_slot_refusal(context: Context, before: Registration, after: Registration) -> StepResult | None:
+    detail = broken_group(context.event.spec, before, after) if _binds_private_groups(context, before) else ""
+    return refused(Refusal.SLOT_NOT_OFFERED, detail) if detail else None
 
 
 def _move_ticket(
-    context: Context, registration: Registration, number: int, body: Move, needed_seats: Counter[str]
+    context: Context,
+    registration: Registration,
+    number: int,
+    new_type_key: str | None,
+    slot: str | UnsetType,
+    needed_seats: Counter[str],
 ) -> Ticket | StepResult:
     """Validate the move of one ticket or add-on and return it moved, or a refusal.
 
@@ -143,13 +187,12 @@ def _move_ticket(
     admission_ticket = item if item.addon is UNSET else active_ticket(registration, item.addon.ticket)
     assert admission_ticket is not None, "add-ons are cancelled with their ticket"
     access_code = ticket_code(context, registration, admission_ticket)
-    # Only the named ticket and the members of its group change their type.
-    type_key = body.category if body.seat in (number, item.part_of) else item.category
-    changes_only_slot = body.slot is not UNSET and type_key == item.category
+    type_key = item.category if new_type_key is None else new_type_key
+    changes_only_slot = slot is not UNSET and type_key == item.category
     if not changes_only_slot and (refusal := ticket_type_refusal(context, type_key, access_code)):
         return refusal
     # A kind is the combination of a ticket type and a slot.
-    kind = _kind_after_move(context, item, type_key, body.slot)
+    kind = _kind_after_move(context, item, type_key, slot)
     if isinstance(kind, StepResult):
         return kind
     if kind == item.kind:
@@ -324,6 +367,8 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
         after.invitation, after.donor_invitation = after.donor_invitation, UNSET
     as_checkout = context.has(Fix.UNIFORM_SALE_CHECKS)
     add_priced_ticket(event.event, after, ticket, ticket_type, context.now_ms, as_checkout=as_checkout)
+    if refusal := _private_slot_refusal(context, registration, after):
+        return refusal
     record_refunded_days(event.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=TICKET_ADDED)
     if after.total_minor() >= registration.total_minor():

@@ -8,11 +8,14 @@ link.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import EventStatus
+from veltrix.domain.facts import Fact
 from veltrix.domain.orders.registration import (
     ACTIVE,
     Payment,
@@ -124,11 +127,28 @@ def next_version(context: Context, registration: Registration, **changes: object
         setattr(after, name, value)
     # A registration stored by older rules gets its account with its first change.
     open_account(context.event.spec, registration, after)
-    separate_test_money(context.state.rules_version, after)
+    store_account_fixes(context.state.rules_version, after)
     return after
 
 
-def separate_test_money(rules_version: int, after: Registration) -> None:
-    """Store `Fix.REAL_REFUNDS` in the account, because previews settle it without a rules version."""
+def announce_further_items(context: Context, first: Fact, numbers: Sequence[int]) -> StepResult:
+    """Repeat a fact for each further item that its command changed, because a webhook names one item."""
+    order = first.registration and context.event_state.registrations[first.registration.id]
+    assert order is not None, "its items were just changed"
+    facts = []
+    for number in numbers:
+        order = next_version(context, order)
+        facts.append(context.fact(first.kind, order, seat=number, reason=first.reason))
+        facts[-1].together = first.together
+    return StepResult(facts)
+
+
+def store_account_fixes(rules_version: int, after: Registration) -> None:
+    """Store the fixes that apply to the account, because previews settle it without a rules version."""
     if after.account and after.account.test_payments and rules_version >= Fix.REAL_REFUNDS.since:
         after.account = replace(after.account, separates_test_money=True)
+    if after.account and rules_version >= Fix.DONATION_IS_NO_FEE.since:
+        # A fee that earlier rules charged is in the books and on invoices, so it stays a fee.
+        donations = after.donations(with_ended=True)
+        if donations and not any(item.fee_minor for item in donations):
+            after.account = replace(after.account, keeps_donations=True)

@@ -23,9 +23,10 @@ from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import account_of, open_account
 from veltrix.domain.rules.deadlines import limit_holds
 from veltrix.domain.rules.invoices import update_invoice
-from veltrix.domain.rules.lookup import separate_test_money
+from veltrix.domain.rules.lookup import store_account_fixes
 from veltrix.domain.rules.seats.assigning import assign_seats
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.slots.private import record_smallest_groups
 from veltrix.domain.state import EventState
 
 _EMPTY_ACCOUNT: Final = Account("")
@@ -53,6 +54,8 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
         spec.refund_cutoffs or event.event.moves.rescheduled_ms
     ) and version >= Fix.TICKET_REFUND_RIGHTS.since:
         grant_terms(spec, before, after, now_ms)
+    if event.exclusive_slots and version >= Fix.PRIVATE_GROUPS.since:
+        record_smallest_groups(spec, before, after)
     # `occupancy` exists only for an event with a seating plan.
     if event.occupancy is not None:
         if fact.reason != SEATS_CHANGED:
@@ -62,7 +65,7 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     if before is not None:
         # A registration stored by older rules has no account yet.
         open_account(spec, before, after)
-    separate_test_money(version, after)
+    store_account_fixes(version, after)
     if after.account is not UNSET and version >= Fix.VAT_CORRECTIONS.since:
         after.account = with_corrected_rates(event.event, after.account)
     # Recompute the account: what each ticket costs, and which payment covers it.

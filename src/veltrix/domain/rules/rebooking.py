@@ -46,7 +46,10 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
         return registration
     if context.by_registrant or (registration.account is not UNSET and registration.account.rebooked):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
-    if sorted(body.seats) != sorted(ticket.number for ticket in registration.active_tickets()):
+    # Donations that the command does not name stay with a cancelled date.
+    may_stay = context.has(Fix.DONATION_IS_NO_FEE) and context.event.status is EventStatus.CANCELLED
+    staying = {item.number for item in registration.donations() if may_stay}.difference(body.seats)
+    if sorted((*body.seats, *staying)) != sorted(ticket.number for ticket in registration.active_tickets()):
         return refused(Refusal.VERSION_CONFLICT, "its seats have changed")
     if registration.checked_in():
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be rebooked")
@@ -59,7 +62,7 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
     if context.has(Fix.REBOOKING_KEEPS_TERMS):
         # A `rebooked` ticket still counts as a use of its access code at this occurrence.
         after.seats = tuple(
-            replace(ticket, rebooked=True) if ticket.active and not ticket.addon else ticket
+            replace(ticket, rebooked=True) if ticket.number in body.seats and not ticket.addon else ticket
             for ticket in after.seats
         )
     is_cancelled = after.status is RegistrationStatus.CANCELLED

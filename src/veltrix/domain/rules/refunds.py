@@ -445,10 +445,18 @@ def record_dispute(context: Context, body: RecordDispute) -> StepResult:
     return _settle_and_accept(context, after, books, FactKind.REGISTRATION_CHANGED, CHARGEBACK)
 
 
+def _is_retained(order: Registration, part: Funds) -> bool:
+    """Whether the money pays a fee, or a donation that was kept after its cancellation."""
+    if part.pot is Pot.PRICE and order.account and order.account.keeps_donations:
+        item = order.item(part.seat)
+        return bool(item.donation and item.kept_minor)
+    return part.pot is Pot.FEE
+
+
 def _adjust_fees(after: Registration, parts: Sequence[Funds], *, waive: bool) -> None:
     """Waive the fees that these parts paid, or charge them again."""
     tickets = {ticket.number: ticket for ticket in after.seats}
-    for part in (part for part in parts if part.pot is Pot.FEE):
+    for part in (part for part in parts if _is_retained(after, part)):
         ticket = tickets[part.seat]
         if waive:
             ticket = with_lower_fee(ticket, part.amount_minor)
@@ -546,7 +554,7 @@ def _lower_fees(after: Registration, parts: Sequence[Funds]) -> None:
     """Waive as much of the fees as the refund leaves unpaid. Owed money of another payment may replace it."""
     refunded = Counter[int]()
     for part in parts:
-        if part.pot is Pot.FEE:
+        if _is_retained(after, part):
             refunded[part.seat] += part.amount_minor
     tickets = list(after.seats)
     shortfall_minor = max(0, after.total_minor() - after.spendable_minor())

@@ -64,8 +64,8 @@ def transfer(context: Context, body: Transfer) -> StepResult:
     """Transfer a registration or one ticket to another person, or correct the contact's address.
 
     A single ticket becomes a registration of its own, which the previous holder cannot read or change. A
-    waitlisted party stays together instead, because it has one waitlist position, and so does a group
-    ticket, because it has one price.
+    waitlisted party stays together instead, because it has one waitlist position. So do a group
+    ticket, which has one price, and the group in a private slot.
     """
     if body.corrects:
         # `body.order` is set if the address is that of a former holder.
@@ -109,8 +109,9 @@ def transfer(context: Context, body: Transfer) -> StepResult:
 
 def splits_off(registration: Registration, number: int) -> bool:
     """Whether this ticket becomes a registration of its own when another person gets it."""
-    is_in_group = any(
-        ticket.part_of and number in (ticket.number, ticket.part_of) for ticket in registration.seats
+    ticket = registration.find_item(number)
+    is_in_group = (
+        ticket is not None and max(len(registration.group_of(ticket)), len(registration.party_of(ticket))) > 1
     )
     return registration.status in SEATED and not is_in_group
 

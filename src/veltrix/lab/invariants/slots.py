@@ -7,11 +7,13 @@ slot. `before` and `after` are a registration's states around one fact, and `cat
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.programme import SlotRow
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
-from veltrix.domain.orders.registration import Registration, Ticket
+from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Decision
 
 
@@ -57,6 +59,26 @@ def _minutes(spec: EventSpec, ticket: Ticket) -> set[tuple[object, int]]:
             )
             return {(row.day or item.day, minute) for minute in range(first, first + row.minutes)}
     return set()
+
+
+def check_private_slots(facts: Iterable[NumberedFact]) -> Iterator[str]:
+    """Check that each open private slot has one whole group. This holds only if staff change no order."""
+    rows = dict[tuple[str, str], SlotRow]()
+    holders = dict[tuple[str, str], str]()
+    for numbered in facts:
+        fact, order = numbered.fact, numbered.fact.registration
+        if fact.event_after:
+            rows |= {(fact.event, row.key): row for row in fact.event_after.spec.slot_rows if row.exclusive}
+        if order is None or not rows:
+            continue
+        holders = {slot: holder for slot, holder in holders.items() if holder != order.id}
+        people = Counter(ticket.slot for ticket in order.tickets() if ticket.slot and order.status in SEATED)
+        for slot, count in people.items():
+            key, _, number = slot.partition("/")
+            if (row := rows.get((fact.event, key))) and int(number) not in row.closed:
+                is_shared = holders.setdefault((fact.event, slot), order.id) != order.id
+                if is_shared or count < row.min_people or len(people) > 1:
+                    yield f"fact {numbered.partition}-{numbered.seq}: {slot} has no single whole group"
 
 
 def check_swaps(decisions: Iterable[Decision], facts: Iterable[NumberedFact]) -> Iterator[str]:

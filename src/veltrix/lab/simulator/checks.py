@@ -71,7 +71,7 @@ from veltrix.lab.invariants.notices import (
 from veltrix.lab.invariants.online import check_online, late_payments
 from veltrix.lab.invariants.passes import check_passes
 from veltrix.lab.invariants.reserved_seats import ReservedSeatChecker
-from veltrix.lab.invariants.slots import check_swaps
+from veltrix.lab.invariants.slots import check_private_slots, check_swaps
 from veltrix.lab.simulator.beacon import signature_of
 from veltrix.lab.simulator.cluster import SECRET, Cluster
 from veltrix.lab.simulator.draws import download
@@ -157,7 +157,7 @@ async def check_run(
     for records in partitions.values():
         violations += check_partition(records)
         violations += check_seats(records.facts, last_continuations(records), counts[records.partition])
-        violations += check_swaps(records.decisions, records.facts)
+        violations += (*check_swaps(records.decisions, records.facts), *check_private_slots(records.facts))
         violations += check_invoices(records.facts)
         violations += check_money(records.facts, await _money_changes(run, records))
     transfers = _transferred_links(run)

@@ -48,7 +48,7 @@ _EVENT_VALUES: Final = frozenset(
         *("brand", "logo", "logo_width", "logo_height", "cover", "imprint", "privacy"),
         *("all_tickets", "instead_of", "day_date", "moved_from", "change", "change_instead", "change_note"),
         *("draw_time", "commitment", "entries"),
-        *("moved_slots", "overlapped_slots"),
+        *("moved_slots", "overlapped_slots", "other_times"),
         *("category", "price", "full", "tax", "holder", "iban", "bic", "note"),
     }
 )

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
+from urllib.parse import quote
 
 from veltrix.domain import limits
 from veltrix.domain.draws.protocol import short_entry
@@ -54,7 +55,14 @@ from veltrix.notification.mail.composition import (
 )
 from veltrix.notification.mail.custom_texts import CustomText
 from veltrix.notification.mail.mime import clean, encode_plain_and_html
-from veltrix.notification.mail.ticket_lines import Balance, Lines, TicketLine, TicketLines, encoded_ascii
+from veltrix.notification.mail.ticket_lines import (
+    Balance,
+    Lines,
+    TicketLine,
+    TicketLines,
+    encoded_ascii,
+    with_one_code_per_group,
+)
 from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.attachments import Attachment
 from veltrix.ports.notification.mail_branding import branding_values
@@ -137,6 +145,11 @@ class Variant(NamedTuple):
     """The time of the recipient's tickets, if they are valid only for slots or for cancelled days."""
     slot_cancelled: bool = False
     """Whether the mail is caused by the cancellation of a time slot."""
+    slot_note: str = ""
+    """The organizer's note on that cancellation."""
+    books_again: bool = False
+    changes_several: bool = False
+    """Whether several tickets were cancelled or moved."""
     needs_slot: bool = False
     """Whether a slot's cancellation has left the ticket without a required slot."""
     days_cancelled: bool = False
@@ -165,6 +178,8 @@ class Variant(NamedTuple):
     was_application: bool = False
     """Whether the expired order was an approved application."""
     is_donation: bool = False
+    keeps_donation: bool = False
+    """Whether the organizer has decided to keep a donation, and no fee."""
     suspicious: bool = False
     """Whether the order was flagged as suspicious, and needs confirmation or has ended for that reason."""
     is_late_entry: bool = False
@@ -304,7 +319,7 @@ class PreparedTemplate:
         """Return the values that both built-in and custom texts can use."""
         values = self._values(variant, details) | self._draw_values(variant) | self._change_values(variant)
         values |= branding_values(branding, self._sender.base_url, with_cover=self.layout.cover)
-        values["is_donation"] = variant.is_donation
+        values |= {"is_donation": variant.is_donation, "keeps_donation": variant.keeps_donation}
         values["is_voucher"] = self._event.spec.sells_only_vouchers
         values["brand"] = clean(branding.name)
         links_to_tickets = self.has_link and not variant.is_donation
@@ -408,7 +423,8 @@ class PreparedTemplate:
             ),
             "change": clean(text.headline),
             "change_instead": clean(text.instead),
-            "change_note": clean(text.note),
+            "change_note": clean(variant.slot_note or text.note),
+            "changes_several": variant.changes_several,
             "has_only_new_place": text.has_new_place and len(changes) == 1,
             "used_tickets": variant.used_tickets,
             "is_postponed": bool(self._event.spec.postponed_ms),
@@ -494,7 +510,12 @@ class PreparedTemplate:
         return variant.status not in ACTIVE or self._event.status is EventStatus.CANCELLED
 
     def _slot_values(self, variant: Variant) -> dict[str, str | bool]:
+        event = self._event
+        page = (
+            f"{quote(event.organizer, safe='')}/{event.spec.slug}/dates" if event.spec.is_date else event.id
+        )
         return {
+            "other_times": f"{self._sender.base_url}/e/{page}" if variant.books_again else "",
             "slot_cancelled": variant.slot_cancelled,
             "needs_slot": variant.needs_slot,
             "moved_slots": clean(slots_label(self._event.spec, variant.moved_slots, self._fmt)),
@@ -646,7 +667,7 @@ class PreparedTemplate:
         elif layout.tickets and layout.sums and not layout.ended:
             self._lines.add_totals(below, personal.tickets)
         if layout.codes:  # QR codes are large, so they come last
-            self._lines.add_tickets(below, tickets, personal.notice, pictures)
+            self._lines.add_tickets(below, with_one_code_per_group(tickets), personal.notice, pictures)
         self._lines.add_invoice_links(below, personal.files, personal.file_urls)
 
 

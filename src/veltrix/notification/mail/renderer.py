@@ -20,27 +20,21 @@ from cachetools import LRUCache
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.accounts.account import RefundStatus
+from veltrix.domain.accounts.account import Pot, RefundStatus
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.protocol import entry_id
-from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus
-from veltrix.domain.events.programme import is_among
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.facts import (
     APPROVED,
-    DAY_REFUND,
-    DAYS_CANCELLED,
     DRAWN,
     INVITATION_DECLINED,
-    LAPSED,
     LATE_PAYMENT,
     SEATS_CHANGED,
-    SLOT_CANCELLED,
     SUSPICIOUS,
     Fact,
     FactKind,
 )
-from veltrix.domain.mail.announcements import schedule_moves
 from veltrix.domain.mail.kinds import NoticeKind, spec_of, subscription_category
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
@@ -51,7 +45,6 @@ from veltrix.domain.notices import (
     changes_only_join_url,
     day_of,
     drawn_place,
-    only_moved_rows,
     reissued_attendee_tickets,
 )
 from veltrix.domain.orders.registration import (
@@ -67,14 +60,9 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.passes import consumes_visit, pass_terms_of
 from veltrix.domain.slots.schedule import (
     ScheduleEntry,
-    as_scheduled,
-    has_only_cancelled_days,
-    overlapping_slots,
     party_schedule,
     slot_entry,
-    slots_span,
     sorted_by_slot,
-    stranded_tickets,
 )
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.statement import statement_of
@@ -97,6 +85,12 @@ from veltrix.notification.mail.prepared_template import (
     Variant,
     locale_of,
 )
+from veltrix.notification.mail.schedule_variants import (
+    recipient_schedule,
+    with_day,
+    with_moved_slots,
+    with_schedule,
+)
 from veltrix.notification.mail.ticket_lines import AddOnLine, Balance, TicketLine, balance_of
 from veltrix.notification.notice_data import NoticeData, is_named_by_contact
 from veltrix.observability.logging import get_logger
@@ -107,7 +101,6 @@ from veltrix.ports.notification.notices import Notice
 
 _log = get_logger("notification")
 
-_MOVE_NOTICES = (NoticeKind.EVENT_CHANGED, NoticeKind.DAY_MOVED, NoticeKind.SLOT_MOVED)
 _TEMPLATES_MAX = 256
 _LOCALES_MAX = 1_024
 _LOCALE_MAX_CHARS = 35  # RFC 5646, 4.4.1
@@ -165,9 +158,9 @@ class Renderer:
             amount_label="" if balance is None else balance.main_label,
             pays_later_online=balance is not None and _pays_later_online(data, balance),
         )
-        schedule = _schedule(data, variant.day, [ticket.number for _, ticket in tickets])
+        schedule = recipient_schedule(data, variant.day, [ticket.number for _, ticket in tickets])
         if event.spec.days or event.spec.programme:
-            variant = _with_moved_slots(_with_schedule(variant, data, schedule), data, lines)
+            variant = with_moved_slots(with_schedule(variant, data, schedule), data, lines)
         template = self._template(event, variant, custom, self.brandings.find(notice.organizer, notice.event))
         if balance and balance.statement.total_minor and registration.status in SEATED and shows_tickets:
             balance = balance._replace(terms=template.refund_terms(registration, balance, notice.created_ms))
@@ -208,7 +201,7 @@ class Renderer:
         kind = variant.kind
         if kind is not NoticeKind.MESSAGE:
             custom = self.custom_texts.find(event.organizer, kind, locale, event_language)
-            has_note = any(change.note for change in variant.changes(event))
+            has_note = variant.slot_note or any(change.note for change in variant.changes(event))
             # Use the built-in text if the custom text would omit the organizer's note on a change.
             return None if has_note and custom and "change_note" not in custom.draft.text else custom
         custom = self.messages.find(notice, locale, event_language)
@@ -338,6 +331,7 @@ class Renderer:
             else _undiscounted_price_minor(ticket, data.event.spec),
             seats=(seat,) if is_visible and (seat := registration.seat_of(ticket)) else (),
             part_of=ticket.part_of or 0,
+            party=ticket.number if is_attendee else ticket.party,
             rates=charged_rates(registration, ticket),
         )
 
@@ -395,6 +389,7 @@ def _variant(
     variant = Variant(
         kind, registration.status, is_attendee, locale, today_ms, is_donation=registration.is_donation
     )
+    variant = _with_changed_items(variant, data.fact)
     if kind is NoticeKind.INVOICE:
         variant = _with_documents(variant, data, files)
     if data.previous_holder is not None:  # the recipient has transferred the tickets to somebody else
@@ -443,7 +438,13 @@ def _variant(
         variant = variant._replace(details=_details(kind, data))
     if kind is NoticeKind.EVENT_CHANGED:
         variant = _with_change(variant, data)
-    return _with_day(variant, data) if data.event.spec.days else variant
+    return with_day(variant, data) if data.event.spec.days else variant
+
+
+def _with_changed_items(variant: Variant, fact: Fact) -> Variant:
+    if variant.kind is NoticeKind.MONEY_KEPT:
+        return variant._replace(keeps_donation={entry.to_pot for entry in fact.entries} == {Pot.PRICE})
+    return variant._replace(changes_several=True) if fact.together else variant
 
 
 def _with_change(variant: Variant, data: NoticeData) -> Variant:
@@ -478,97 +479,11 @@ def _with_documents(variant: Variant, data: NoticeData, files: Sequence[Attachme
     )
 
 
-def _with_day(variant: Variant, data: NoticeData) -> Variant:
-    """Add the day of a multi-day event that the notice is about, if any, to the variant."""
-    fact = data.fact
-    spec = data.event.spec
-    day = day_of(fact, spec)
-    if day is None:
-        return variant
-    day_after_move = day_of(fact, fact.event_after.spec) if fact.event_after else None
-    moved_from = (
-        day_after_move.moved_from if day_after_move and variant.kind is NoticeKind.DAY_MOVED else None
-    )
-    return variant._replace(
-        day=day.key, moved_from=moved_from or "", is_price_reduced=fact.reason == DAY_REFUND
-    )
-
-
-def _schedule(data: NoticeData, day: str, ticket_numbers: Sequence[int]) -> list[ScheduleEntry]:
-    """Return the days and time slots of the tickets with the given numbers, including cancelled tickets.
-
-    A non-empty `day` limits the result to that day.
-    """
-    spec = data.event.spec
-    if not (spec.days or (spec.programme and spec.slot_rows)):
-        return []
-    return [
-        entry for entry in party_schedule(spec, data.registration, ticket_numbers) if day in ("", entry.day)
-    ]
-
-
-def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[ScheduleEntry]) -> Variant:
-    """Add the recipient's own days and time slots, and the changes to them, to the variant."""
-    spec = as_scheduled(data.event.spec, schedule)
-    span = slots_span(schedule)
-    event_after_move = data.fact.event_after if variant.kind in _MOVE_NOTICES else None
-    if not variant.day and has_only_cancelled_days(spec):
-        span = Day("", spec.starts_local, spec.ends_local)
-    return variant._replace(
-        days=tuple(day.key for day in spec.coming_days(data.notice.created_ms)),
-        ticket_days=spec.days if spec.days != data.event.spec.days else (),
-        span=span,
-        schedule_moves=schedule_moves(data.event, schedule, event_after_move.version)
-        if event_after_move
-        else (),
-        slot_cancelled=data.fact.reason == SLOT_CANCELLED,
-        needs_slot=data.fact.reason == SLOT_CANCELLED and _has_lost_last_slot(data),
-        days_cancelled=data.fact.reason == DAYS_CANCELLED,
-        lapsed=data.fact.reason == LAPSED,
-    )
-
-
-def _has_lost_last_slot(data: NoticeData) -> bool:
-    """Return whether the cancelled slot has left its ticket without a required slot."""
-    tickets = data.registration.addons(with_ended=True)
-    stranded = stranded_tickets(data.event.spec, data.registration)
-    return any(
-        ticket.addon and ticket.addon.ticket in stranded
-        for ticket in tickets
-        if ticket.number == data.fact.seat
-    )
-
-
-def _with_moved_slots(variant: Variant, data: NoticeData, lines: Sequence[TicketLine]) -> Variant:
-    """Add the recipient's rescheduled time slots, and the slots that they now overlap, to the variant."""
-    if variant.kind is not NoticeKind.SLOT_MOVED:
-        return variant
-    ticket_numbers = {line.number for line in lines}
-    spec = data.event.spec
-    registration = data.registration
-    moved_rows = only_moved_rows(data.fact)
-    moved_tickets = [
-        ticket
-        for ticket in sorted_by_slot(spec, registration.places())
-        if ticket.slot and is_among(ticket.slot, moved_rows)
-        if (ticket.addon.ticket if ticket.addon else ticket.number) in ticket_numbers
-    ]
-    overlapped = (
-        slot.key for ticket in moved_tickets for slot in overlapping_slots(spec, registration, ticket)
-    )
-    return variant._replace(
-        moved_slots=tuple(ticket.slot for ticket in moved_tickets if ticket.slot),
-        overlapped_slots=tuple(overlapped),
-    )
-
-
 def _changed_slot(data: NoticeData, kind: NoticeKind) -> list[ScheduleEntry]:
     """The slot that a confirmed ticket has gained or lost, for a mail that has no other calendar files."""
     if not kind.spec.about_addon or data.registration.status is not RegistrationStatus.CONFIRMED:
         return []
-    tickets = (
-        ticket for ticket in data.registration.addons(with_ended=True) if ticket.number == data.fact.seat
-    )
+    tickets = (ticket for ticket in data.registration.addons(with_ended=True) if data.fact.is_about(ticket))
     return [
         entry
         for ticket in tickets
@@ -610,7 +525,7 @@ def _is_changed_by(ticket: Ticket, fact: Fact) -> bool:
     """
     if fact.reason == SEATS_CHANGED and fact.previous is not None:
         return fact.previous.reserved_seats().get(ticket.number, UNSET) != ticket.spot
-    return fact.seat in (ticket.number, ticket.part_of)
+    return fact.is_about(ticket)
 
 
 def _moved_from(fact: Fact) -> str:
@@ -626,7 +541,7 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
     registration = data.registration
     if kind.spec.about_addon:
         addons = [
-            ticket for ticket in registration.priced_units(with_ended=True) if ticket.number == data.fact.seat
+            ticket for ticket in registration.priced_units(with_ended=True) if data.fact.is_about(ticket)
         ]
     elif kind is NoticeKind.ADDON_EXPIRED:
         addons = [
@@ -646,7 +561,7 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
             ticket.person is not UNSET and ticket.box is data.payload
             for ticket in registration.guests(with_ended=True)
         ),
-        addon=addons[0].kind if len(addons) == 1 else "",
+        addon=addons[0].kind if len({item.kind for item in addons}) == 1 else "",
         addon_status=addons[0].addon.status.value if addons and addons[0].addon else "",
         has_giver=data.giver_key_id in data.names,
         has_earlier=data.earlier_registration is not None,
@@ -686,7 +601,7 @@ def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[Add
         if addon is UNSET or addon.ticket != ticket_number or item.is_of_former_holder:
             continue
         status_label = ""
-        is_subject_of_fact = item.number == data.fact.seat
+        is_subject_of_fact = data.fact.is_about(item)
         if item.active:
             if registration.status in SEATED and addon.status is not AddOnStatus.GIVEN:
                 status_label = addon.status.value
@@ -754,7 +669,7 @@ def _is_shown(ticket: Ticket, data: NoticeData, *, is_attendee: bool) -> bool:
         is_own = data.notice.recipient == ticket.person and ticket.active  # they may have several tickets
         return is_own or ticket.box.key_id == data.payload.key_id
     return ticket.active or (
-        data.fact.seat in (ticket.number, ticket.part_of)
+        data.fact.is_about(ticket)
         and data.fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_TRANSFERRED)
     )
 

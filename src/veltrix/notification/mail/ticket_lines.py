@@ -84,6 +84,8 @@ class TicketLine(NamedTuple):
     """For a further member of a group, the number of the group's first ticket."""
     rates: Rates = ()
     """The VAT rates at which the ticket was charged."""
+    party: int | str = 0
+    """The value of `Ticket.party`."""
 
     def without_prices(self) -> TicketLine:
         return self._replace(
@@ -531,6 +533,28 @@ class TicketLines:
             "has_spot": key.has_seat,
         }
         return self._texts.ticket(self._language, values)
+
+
+def with_one_code_per_group(tickets: Sequence[TicketLine]) -> list[TicketLine]:
+    """Show only the first code of a group without named members. The mail's button leads to the others."""
+    parties: dict[int | str, list[TicketLine]] = {}
+    for ticket in tickets:
+        parties.setdefault(ticket.party or ticket.number, []).append(ticket)
+    lines = []
+    for first, *others in parties.values():
+        lines.append(first)
+        if not first.code or any(other.attendee or not other.code for other in others):
+            lines += others
+            continue
+        for other in others:
+            last = lines[-1]
+            if other.part_of == last.number:
+                lines[-1] = last._replace(
+                    addons=(*last.addons, *other.addons), seats=(*last.seats, *other.seats)
+                )
+            else:
+                lines.append(other._replace(code=""))
+    return lines
 
 
 def _grouped(tickets: Sequence[TicketLine]) -> Iterator[TicketLine]:

@@ -527,7 +527,10 @@ class BulkActions:
         plan = _RegistrationPlan(registration.id, registration.version)
         action = params.action
         if action in DISCONTINUATIONS:
-            plan.requests = discontinuation_requests(registration, params.category, params.to)
+            at_once = await self._discontinuation.can_change_at_once(event)
+            plan.requests = discontinuation_requests(
+                registration, params.category, params.to, at_once=at_once
+            )
         elif action is Action.RETURN_MONEY:
             refund_options = {
                 name: value for name in ("from_day", "unused") if (value := getattr(params, name))

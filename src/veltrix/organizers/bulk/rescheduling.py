@@ -350,7 +350,9 @@ class RescheduleOperations:
         async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
             people = len(all_addressees(order, NoticeKind.EVENT_CHANGED))
             impact.people += people
-            impact.calendars += people if order.status is RegistrationStatus.CONFIRMED else 0
+            impact.calendars += (
+                people if order.status is RegistrationStatus.CONFIRMED and order.tickets() else 0
+            )
             impact.bookings += sum(
                 row_key_of(ticket.slot) in moved_row_keys for ticket in order.places() if ticket.slot
             )

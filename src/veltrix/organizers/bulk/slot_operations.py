@@ -15,6 +15,7 @@ from dataclasses import replace
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.accounts.account import Pot
@@ -24,11 +25,11 @@ from veltrix.domain.events.programme import ProgrammeItem
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.events import finished_refusal
-from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import closed_slots, overlapping_slots, tickets_in_slots
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.encoding.encryption import PersonalData
+from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.steps import NextStep, Step
 from veltrix.jobs.system_commands import SystemCommands
@@ -40,12 +41,17 @@ from veltrix.schemas.registration_responses import attendee_out
 from veltrix.schemas.slots import CancelSlotsBody, SlotBooking, SlotBookingPage, SlotList, slots_out
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
 from veltrix.web.operations import CURSOR, EVENTS, LIMIT, ORGANIZER, Operation, QueryParam
-from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
 from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import Query
 
 _PATH: Final = "/v1/events/{event}/slots"
 _ITEM: Final = QueryParam("item", "Only the slots of the programme item with this key.", {"type": "string"})
+_ENDED: Final = QueryParam(
+    "ended",
+    "Whether to include cancelled and expired bookings.",
+    {"type": "string", "enum": ["true", "false"]},
+)
 _CURSOR_BASE: Final = 2**32  # a cursor is arrival number * this base + ticket number
 _PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
 
@@ -55,6 +61,7 @@ class SlotCancellationParams(msgspec.Struct):
 
     slots: list[str]
     day: CancelDay | None
+    note: str | UnsetType = UNSET
 
 
 class SlotCancellationProgress(msgspec.Struct, omit_defaults=True):
@@ -92,7 +99,7 @@ class SlotOperations:
         ORGANIZER,
         "A page may be empty without being the last.",
         scope=Scope.READ,
-        query=(_ITEM, CURSOR, LIMIT),
+        query=(_ITEM, _ENDED, CURSOR, LIMIT),
         returns="A page",
         problems=("unknown_event", "bad_cursor"),
     )
@@ -103,11 +110,13 @@ class SlotOperations:
         last booking shown if more were found than fit, and otherwise the start of the first unread
         registration.
         """
-        limit = page_size(query)
+        limit, with_ended = page_size(query), query.get("ended") == "true"
+        if query.get("ended", "true") not in ("true", "false"):
+            raise invalid_query("ended", "wrong_value", expected="true, false")
         cursor = parse_cursor(query, "slots", event.id, int) or 0
         # Start at the cursor's own registration (hence `- 1`), which may have further tickets.
         registrations = await self._queries.registrations(
-            Filter(event.id, ACTIVE), cursor // _CURSOR_BASE - 1, limit + 1
+            Filter(event.id, None if with_ended else ACTIVE), cursor // _CURSOR_BASE - 1, limit + 1
         )
         prefix = f"{query['item']}/" if query.get("item") else ""
         with_slots = [
@@ -122,7 +131,7 @@ class SlotOperations:
         by_position = {
             position: booking
             for registration, personal_data in zip(with_slots, people, strict=True)
-            for booking in _bookings(event, registration, personal_data)
+            for booking in _bookings(event, registration, personal_data, with_ended=with_ended)
             if booking.slot.startswith(prefix)
             and (position := registration.arrival * _CURSOR_BASE + booking.seat) > cursor
         }
@@ -146,7 +155,7 @@ class SlotOperations:
         replay="current",
         example={"slots": ["tour/1"]},
         returns="All slots after the change",
-        problems=("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED),
+        problems=("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, "upgrade_in_progress"),
     )
     async def cancel(self, request: HttpRequest, body: CancelSlotsBody, event: Event) -> SlotList:
         # The slots of a cancelled or ended event cannot be changed.
@@ -155,8 +164,12 @@ class SlotOperations:
         for index, key in enumerate(body.slots):
             if find_slot(event.spec, key) is None:
                 raise invalid_body(FieldFault(f"/slots/{index}", "not_a_slot", {"given": key}))
+        note = sanitize_line(" ".join((body.note or "").split())) or UNSET
+        cached_event = await self._event_cache.find(event.id)
+        if note and not await self._system_commands.can_decide(cached_event, Cancel("", note=note)):
+            raise Problem("upgrade_in_progress")
         await self.start_cancellation_job(
-            request, event, SlotCancellationParams(body.slots, day=None), request.recorded_key
+            request, event, SlotCancellationParams(body.slots, day=None, note=note), request.recorded_key
         )
         await self._close(event.id, body.slots)
         return await self.current(event)
@@ -214,8 +227,12 @@ class SlotOperations:
         page = await self._queries.registrations(Filter(event.id, ACTIVE), progress.after, _PAGE_SIZE)
         if not page or finished_refusal(event):
             return Step.DONE
+        at_once = await self._system_commands.can_decide(cached_event, Cancel("", together=(1,)))
         cancellations = [
-            (registration, command)
+            (
+                registration,
+                replace(command, note=params.note) if at_once else replace(command, together=UNSET),
+            )
             for registration in page
             if (command := _next_cancel_command(event.spec, registration))
         ]
@@ -232,7 +249,7 @@ class SlotOperations:
             if decided is None or decided.decision.refusal is not None:
                 raise Problem("unavailable")
             context.count("done", 1)
-        # After cancellations the same page is read again, because its orders may have more affected tickets.
+        # After cancellations the same page is read again, because rules before 15 take one ticket at a time.
         if not cancellations:
             progress.after = page[-1].arrival
         return Step.CONTINUE
@@ -247,34 +264,35 @@ def _with_closed_slots(item: ProgrammeItem, keys: Collection[str]) -> ProgrammeI
 
 
 def _next_cancel_command(spec: EventSpec, registration: Registration) -> Cancel | None:
-    """Return the next command that takes the registration out of cancelled slots and days, if any.
-
-    `Cancel` takes one ticket number, or None for the whole registration.
-    """
+    """Return the next command that takes the registration out of cancelled slots and days, if any."""
     numbers = tickets_in_slots(registration, closed_slots(spec, registration))
     numbers |= tickets_on_cancelled_days(spec, registration)
     if not numbers:
         return None
-    return Cancel(
-        registration.id,
-        None if len(numbers) == len(registration.places() + registration.donations()) else min(numbers),
-    )
+    if len(numbers) == len(registration.places()) and not registration.donations():
+        return Cancel(registration.id)
+    first, *others = sorted(numbers)
+    return Cancel(registration.id, first, together=tuple(others) or UNSET)
 
 
-def _bookings(event: Event, registration: Registration, people: PersonalData) -> Iterator[SlotBooking]:
+def _bookings(
+    event: Event, registration: Registration, people: PersonalData, *, with_ended: bool
+) -> Iterator[SlotBooking]:
     """Yield the registration's bookings. An add-on's slot has its own check-in list, named after its row."""
-    for index, ticket in registration.indexed(registration.tickets()):
+    for index, ticket in registration.indexed(registration.tickets(with_ended=with_ended)):
         attendee = attendee_out(registration, index, people)
-        tickets = [ticket, *active_addons(registration, ticket.number)]
+        tickets = [item for item in registration.with_addons(ticket.number) if item.active or with_ended]
         slot_tickets = [(ticket, slot) for ticket in tickets if (slot := find_slot(event.spec, ticket.slot))]
         checked_in_lists = {visits.list_key for visits in ticket.visits or ()}
         for slot_ticket, slot in slot_tickets:
+            has_ended = not slot_ticket.active or registration.status not in ACTIVE
             yield SlotBooking(
                 slot.key,
                 registration.id,
                 slot_ticket.number,
                 attendee.name if attendee else None,
-                waiting=not slot_ticket.has_place or registration.status not in SEATED,
+                ended=has_ended or UNSET,
+                waiting=not has_ended and not (slot_ticket.has_place and registration.status in SEATED),
                 checked_in=slot.row.key in checked_in_lists
                 if slot_ticket.addon
                 else ticket.checked_in_ms is not None,

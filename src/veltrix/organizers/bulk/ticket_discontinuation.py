@@ -15,9 +15,12 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
+from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.events.event import Event, EventSpec
+from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.repricing import reprice_ticket
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.statement import statement_of, with_changed_tickets
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import AnyJobContext, JobContext
@@ -58,17 +61,21 @@ def has_ticket_type(registration: Registration, type_key: str) -> bool:
 
 
 def discontinuation_requests(
-    registration: Registration, type_key: str, target_key: str
+    registration: Registration, type_key: str, target_key: str, *, at_once: bool
 ) -> list[tuple[str, Any]]:
     """Return the path and body of the API requests that move a registration's tickets to the target type.
 
     If `target_key` is empty, the requests cancel the tickets. `seat` is the API's name for a ticket number.
+    Rules before 15 cannot change the tickets `at_once`.
     """
     path = f"/v1/registrations/{registration.id}"
     numbers = [ticket.number for ticket in registration.priced_units() if ticket.category == type_key]
-    if target_key:
-        return [(f"{path}/move", {"seat": number, "category": target_key}) for number in numbers]
-    return [(f"{path}/cancel", {"seat": number}) for number in numbers]
+    path += "/move" if target_key else "/cancel"
+    body: dict[str, Any] = {"category": target_key} if target_key else {}
+    if at_once and len(numbers) > 1:
+        body |= {"whole_category": True} if target_key else {"together": numbers[1:]}
+        del numbers[1:]
+    return [(path, {"seat": number} | body) for number in numbers]
 
 
 def discontinuation_refund_minor(
@@ -104,9 +111,13 @@ class DiscontinuationProgress(ReportProgress):
 class TicketDiscontinuation:
     """The idempotent preparations before the first ticket is cancelled or moved."""
 
-    def __init__(self, clock: Clock, requests: JobApiClient) -> None:
+    def __init__(self, gateway: CommandGateway, clock: Clock, requests: JobApiClient) -> None:
+        self._gateway = gateway
         self._clock = clock
         self._api_client = requests
+
+    async def can_change_at_once(self, event: Event) -> bool:
+        return await self._gateway.has_rules(partition_of(event.id), Fix.ONE_NOTICE.since)
 
     async def prepare(
         self,

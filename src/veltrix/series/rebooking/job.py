@@ -39,6 +39,7 @@ from veltrix.domain.money.bookings import awaits_shared_transfer
 from veltrix.domain.money.moved_terms import rebooked_terms
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import all_steps
+from veltrix.domain.money.returns import kept_donations
 from veltrix.domain.orders.payment import MovedDiscount
 from veltrix.domain.orders.registration import (
     SEATED,
@@ -132,6 +133,7 @@ class RebookingJob:
         old = await self._replacements.load(context.params.registration)
         if progress.departure is None and await self._catch_up(context, old):
             return Step.CONTINUE
+        old = await self._without_kept_donations(old)
         if not progress.new_registration:
             progress.new_registration = (await self._hold_seats(context, old)).id
             progress.holders = _holder_versions(old)
@@ -149,6 +151,14 @@ class RebookingJob:
             if leave_result.decision.outcome is not Outcome.ACCEPTED:
                 await self._abort(context, new)
         return await self._join(context, progress.departure, new)
+
+    async def _without_kept_donations(self, old: Registration) -> Registration:
+        """Return the part of the order that moves."""
+        source = await self._event_cache.latest(old.event)
+        kept = kept_donations(source.event, old)
+        if not (kept and await self._gateway.has_rules(source.partition, Fix.DONATION_IS_NO_FEE.since)):
+            return old
+        return old.with_items(lambda item: replace(item, active=False) if item.number in kept else item)
 
     async def _catch_up(self, context: _Context, old: Registration) -> bool:
         """Skip to the last step if `old` has already left for the target event, and return whether it has.
@@ -330,6 +340,6 @@ def _tickets_with_addons(registration: Registration) -> list[Ticket]:
     """Each active ticket, followed by its add-ons."""
     return [
         item
-        for ticket in registration.tickets_and_donations()
+        for ticket in registration.rebooked_items()
         for item in (ticket, *active_addons(registration, ticket.number))
     ]

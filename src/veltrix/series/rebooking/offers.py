@@ -28,6 +28,7 @@ from veltrix.domain.orders.registration import (
     Registration,
 )
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.slots.private import may_enter
 from veltrix.domain.slots.timetable import Slot, event_slots, find_slot
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.jobs.runner import Job, JobKind, JobRunner, JobStatus
@@ -159,7 +160,7 @@ class Rebookings:
             if (
                 view is not None
                 and any(
-                    has_room_for(view, registration, now_ms, slot_key)
+                    has_room_for(view, registration, now_ms, slot_key, by_staff=by_staff)
                     for slot_key in ("", *(slot.key for slot in entry_times(view.event.spec, registration)))
                 )
                 and _fits_shared_transfer(view.event.spec, event.spec, registration, now_ms)
@@ -277,7 +278,7 @@ class Rebookings:
         """
         job = await self._earlier_job(registration, event, target_id)
         if job is None and any(
-            has_room_for(view, registration, self._ports.clock.now_ms(), slot)
+            has_room_for(view, registration, self._ports.clock.now_ms(), slot, by_staff=not by_link)
             for view in await self.alternatives(
                 registration, event, by_staff=not by_link, target_id=target_id
             )
@@ -437,7 +438,9 @@ def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
     return [slot for slot in event_slots(spec) if timed.issubset(slot.row.categories)] if timed else []
 
 
-def has_room_for(view: EventView, registration: Registration, now_ms: int, slot_key: str) -> bool:
+def has_room_for(
+    view: EventView, registration: Registration, now_ms: int, slot_key: str, *, by_staff: bool = False
+) -> bool:
     """Return whether an occurrence is published, has not started, and has room for all tickets.
 
     `slot_key` selects a different entry time; "" keeps each ticket's current time slot.
@@ -462,6 +465,13 @@ def has_room_for(view: EventView, registration: Registration, now_ms: int, slot_
         if ticket.slot:
             slot = find_slot(spec, slot_key if slot_key and not ticket.addon else ticket.slot)
             if slot is None or slot.is_closed or type_key not in slot.row.categories:
+                return False
+            party = [
+                other
+                for other in registration.tickets()
+                if other.slot and (slot_key or other.slot == slot.key)
+            ]
+            if not (by_staff or registration.visit or may_enter(spec, party, slot)):
                 return False
             free_by_key[slot.key] = free_by_key.get(slot.key, view.free_in(slot)) - 1
         for pool in ticket_type.pools:

@@ -282,11 +282,9 @@ class Replacements:
 
 
 def _with_entry_time(registration: Registration, slot: str | msgspec.UnsetType) -> Registration:
-    tickets = (
-        replace(ticket, slot=slot) if slot and ticket.slot and not ticket.addon else ticket
-        for ticket in map(registration.item, registration.item_numbers())
+    return registration.with_items(
+        lambda item: replace(item, slot=slot) if slot and item.slot and not item.addon else item
     )
-    return replace(registration, seats=tuple(tickets))
 
 
 def rebooking_booking_id(job: str) -> str:

@@ -418,7 +418,7 @@ class BulkParts:
             base.people,
             send_tickets,
             payments.problems,
-            TicketDiscontinuation(base.ports.clock, jobs.requests),
+            TicketDiscontinuation(base.submitter.gateway, base.ports.clock, jobs.requests),
             TagChanges(base.ports.clock, base.stores.notes, base.actors, base.record_webhooks),
         )
         self.slots = SlotOperations(

@@ -299,6 +299,13 @@ def bank_transfer_is_late(spec: EventSpec, now_ms: int) -> bool:
     return not spec.sells_passes and spec.has_begun(now_ms + limits.TRANSFER_TAKES_MS - 1)
 
 
+def for_donors(page: EventPageView, spec: EventSpec) -> EventPageView:
+    """Return the view for an order of only donations, whose buyer does not come to the door."""
+    ways = [way for way in page.ways_to_pay if way.value != PaymentMethod.AT_DOOR]
+    questions = [question for question in page.questions if question.key in spec.form.donor_keys]
+    return page._replace(questions=questions, ways_to_pay=ways or page.ways_to_pay)
+
+
 def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool) -> list[PaymentOption]:
     """The payment methods available now, the default first. With `waits`, their texts say that nothing is due
     while on the waitlist."""

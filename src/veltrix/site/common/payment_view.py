@@ -142,6 +142,8 @@ class CancellationPreview(NamedTuple):
     """The amount withheld from the refund, because the payer's bank has already taken it back."""
     reassigned_minor: int
     """The amount that would pay for the remaining tickets instead, including their lost discount."""
+    donated_minor: int
+    """What would stay of the donations that end."""
 
     @property
     def refunds_anything(self) -> bool:
@@ -187,6 +189,9 @@ def preview_cancellation(
             )
         ),
         offset_minor=offset_minor,
+        donated_minor=sum(
+            cancelled_registration.item(item.number).fee_minor for item in registration.donations()
+        ),
         reassigned_minor=_reassigned_minor(registration, cancelled_registration, before),
     )
 
@@ -213,6 +218,8 @@ def describe_cancellation(
     """
     text = texts(fmt.language, "pages")
     remarks = [text["back_rest_to_payer"]] if preview.refunds_previous_holder else []
+    if preview.donated_minor:
+        remarks.append(text["refund_donated"].format(amount=fmt.money(preview.donated_minor, currency)))
     if preview.offset_minor:
         remarks.append(text["owed_disputed"])
     if preview.lost_discount_minor:

@@ -185,6 +185,10 @@ class RegistrationPageView(NamedTuple):
     order_again: str  # the label of the "order again" link; empty unless the reservation was lost
     entry: EntryView | None  # the order's entry in a draw (ticket lottery)
 
+    @property
+    def has_several_people(self) -> bool:
+        return sum(not ticket.is_donation for ticket in self.seats) > 1
+
 
 def can_change(registration: Registration, event: Event) -> bool:
     """Whether the registration can still be changed by its link."""

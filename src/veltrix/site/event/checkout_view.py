@@ -30,15 +30,16 @@ from veltrix.domain.money.pricing import (
     sells_at,
     ticket_types_across_steps,
 )
-from veltrix.domain.orders.groups import group_start_indexes, missing_seats
+from veltrix.domain.orders.groups import group_start_indexes, missing_seats, seat_count
 from veltrix.domain.orders.registration import PaymentMethod
+from veltrix.domain.slots.timetable import exclusive_slot_keys
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.refund_terms import discount_text
 from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.ports.queries import EventView
 from veltrix.series.occupancy import free_seats_for
-from veltrix.site.common.event_view import EventPageView
+from veltrix.site.common.event_view import EventPageView, for_donors
 from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
     assign_addons,
@@ -184,6 +185,8 @@ class Checkout:
         admission_types = {
             index: key for index, key in enumerate(self.steps) if not self._spec.is_donation(key)
         }
+        if self.is_donation:
+            self.page = for_donors(page_view, self._spec)
         self._addons_fit = assign_addons(self.values, admission_types, addons)
         self.slots = SlotSelection(view, self.values, self.steps, fmt)
         self.quote = quote_form(view, self.values, self.steps, applied, fmt)
@@ -421,9 +424,17 @@ class Checkout:
 
     @cached_property
     def offers_addons(self) -> bool:
-        """Whether the details step lets the buyer assign add-ons to individual tickets."""
+        """Whether the details step lets the buyer assign add-ons to individual tickets.
+
+        Within a group whose members are asked nothing else, it does not matter who has which add-on.
+        """
+        people = self._spec.without_donations(self.steps)
+        is_private = not exclusive_slot_keys(self._spec).isdisjoint(self.slots.fields.values())
+        is_group = is_private or all(seat_count(self._spec, key) > 1 for key in people)
+        if is_group and not (self.page.names or self.page.seat_questions):
+            return False
         has_addons = any(line.category.addon_to is not None for line in self.quote.lines)
-        return len(self.steps) > 1 and (has_addons or "extras" in self.values)
+        return len(people) > 1 and (has_addons or "extras" in self.values)
 
     @cached_property
     def seats(self) -> list[TicketForm]:

@@ -27,7 +27,7 @@ from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.registrations.corrections import ChangeBody, CorrectionOperations, SeatChange
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.site.common.event_view import event_view
+from veltrix.site.common.event_view import event_view, for_donors
 from veltrix.site.common.forms import (
     answers_to_fields,
     can_display_answer,
@@ -177,10 +177,11 @@ class EditRegistrationPages:
             errors = {
                 f"s0.{field}" if field.startswith("q.") else field: text for field, text in errors.items()
             }
+        page_view = event_view(event, language, self._clock.now_ms())
         response = pages.page(
             request,
             "edit.html",
-            event=event_view(event, language, self._clock.now_ms()),
+            event=for_donors(page_view, event.spec) if access.registration.is_donation else page_view,
             facts=event_facts(event.spec, pages.formatter(request)),
             link=access.link,
             single=access.seat,

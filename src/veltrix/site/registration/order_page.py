@@ -12,6 +12,7 @@ payment and cancellation may cover all dates.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
@@ -43,12 +44,20 @@ ValidityLookup = Callable[[frozenset[str]], TicketValidity]
 
 
 class TicketCard(NamedTuple):
-    """A ticket with its QR code. `cover` is the SVG behind its header, for events without a picture."""
+    """A ticket, or a group without named members, with a QR code.
+
+    `cover` is the SVG behind its header, for events without a picture.
+    """
 
     seat: TicketView
     name: str
     caption: str
     cover: str
+    position: int
+    """The code's position on the page of all codes."""
+    people: int
+    contents: str
+    spots: str
 
 
 class TicketLine(NamedTuple):
@@ -136,7 +145,7 @@ PERSONAL_FIELDS: Final = field_indexes(
         PaymentView: "transfer",
         BankTransferView: "reference qr",
         OrderPage: "cards lines request give_back menu spots",
-        TicketCard: "seat name",
+        TicketCard: "seat name spots",
         TicketLine: "title detail",
         PaymentRequest: "transfer pays_by",
         CancellationOption: "label detail seat",
@@ -210,7 +219,7 @@ class OrderPageBuilder:
 
     def _heading(self) -> str:
         if self._is_rebooked:
-            return str(self._text["status_moved"].format(count=len(self._tickets)))
+            return str(self._text["status_moved"].format(count=_ticket_count(self._tickets) or 1))
         is_pass = self._sections["card"] and self._view.status == "confirmed"
         pass_key = "status_voucher" if self._event.spec.sells_only_vouchers else "status_pass"
         return str(self._text[pass_key]) if is_pass else self._view.status_text
@@ -226,25 +235,56 @@ class OrderPageBuilder:
         return name or str(self._text["seat"].format(number=ticket.place))
 
     def _cards(self, colour: str, validity: ValidityLookup) -> list[TicketCard]:
-        """Return a card for each ticket that has a code to scan (`TicketView.ticket`)."""
+        """Return the cards for the tickets that have a code to scan (`TicketView.ticket`)."""
         tickets = [ticket for ticket in self._tickets if ticket.ticket]
         cards = []
         cover = event_cover(self._event, colour) if tickets else ""
         spec = self._event.spec
         registration = self._access.registration
-        for card_number, ticket in enumerate(tickets, 1):
+        for card_number, members in enumerate(self._by_card(tickets), 1):
+            ticket = next((member for member in members if not member.checked_in), members[0])
             if spec.has_own_schedules:
                 caption = scheduled_validity(spec, registration, ticket.number, self._fmt).words
             else:
                 caption = validity(frozenset(registration.ticket_types_of(ticket.number))).words
-            if len(tickets) > 1:
+            if len(members) > 1:
+                caption += " · " + self._text["admits_several"].format(count=len(members))
+            elif len(tickets) > 1:
                 has_gaps = tickets[-1].place > len(tickets)  # avoids "Ticket 3 of 2" after a cancellation
                 label = self._text["seat" if has_gaps else "ticket_of"]
                 caption += " · " + label.format(number=ticket.place, count=len(tickets))
             if card_number == 2:
                 cover = _GRADIENT.sub("", cover)  # its id may occur only once in a page
-            cards.append(TicketCard(ticket, ticket.attendee or self._view.name, caption, cover))
+            name, position = members[0].attendee or self._view.name, tickets.index(ticket) + 1
+            cards.append(
+                TicketCard(ticket, name, caption, cover, position, len(members), *self._card_labels(members))
+            )
         return cards
+
+    def _by_card(self, tickets: list[TicketView]) -> Iterator[list[TicketView]]:
+        parties: dict[int | str, list[TicketView]] = {}
+        for ticket in tickets:
+            parties.setdefault(self._access.registration.item(ticket.number).party, []).append(ticket)
+        for members in parties.values():
+            if any(member.attendee for member in members[1:]):
+                yield from ([member] for member in members)
+            else:
+                yield members
+
+    def _card_labels(self, members: list[TicketView]) -> tuple[str, str]:
+        """Return what a card's people have bought, such as "Cabin · 4 x Towel", and their reserved seats."""
+        order, (first, *others) = self._access.registration, members
+        titles = Counter(
+            [first.title, *(other.title for other in others if not order.item(other.number).part_of)]
+        )
+        titles.update(title for member in members for title in member.addon_titles)
+        seats = filter(None, (order.seat_of(order.item(member.number)) for member in members))
+        return (
+            _joined(*(title if count == 1 else f"{count} × {title}" for title, count in titles.items())),
+            ticket_seats_label(self._event.spec, seats, self._fmt.language)
+            if others and first.spot
+            else first.spot,
+        )
 
     def _lines(self, *, with_active: bool) -> Iterator[TicketLine]:
         is_open = self._view.status not in ("cancelled", "expired", "declined")
@@ -258,7 +298,7 @@ class OrderPageBuilder:
                 )
                 state = ticket.state if is_open or len(self._tickets) > 1 else ""
                 yield TicketLine(self._display_name(ticket), _joined(self._label(ticket), price), state)
-            attendee = self._display_name(ticket) if len(self._active_tickets) > 1 else ""
+            attendee = self._display_name(ticket) if _ticket_count(self._tickets) > 1 else ""
             for addon in ticket.addons:
                 if addon.state and is_open and not addon.is_timed:
                     yield TicketLine(addon.title, _joined(attendee, addon.price), addon.state)
@@ -380,7 +420,7 @@ class OrderPageBuilder:
                     button,
                     ticket.number,
                 )
-            attendee = self._display_name(ticket) if len(self._active_tickets) > 1 else ""
+            attendee = self._display_name(ticket) if _ticket_count(self._tickets) > 1 else ""
             for addon in ticket.addons:
                 if addon.may_cancel:
                     button = text["addon_leave" if addon.waits else "addon_cancel"].format(addon=addon.title)

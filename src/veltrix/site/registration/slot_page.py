@@ -24,6 +24,7 @@ from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.lookup import active_addons, active_ticket
+from veltrix.domain.slots.private import private_party
 from veltrix.domain.slots.schedule import (
     addons_without_slot,
     closed_slots,
@@ -240,7 +241,7 @@ class SlotChoicePages:
                 if addon.key in alternative_keys
             ],
             party=[]
-            if is_adding
+            if is_adding or private_party(spec, order, item)
             else [
                 (member.number, order.place_of(member.number))
                 for member in _tickets_in_same_slot(order, item)

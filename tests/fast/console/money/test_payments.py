@@ -623,11 +623,11 @@ async def test_organizer_grants_undecided_refund_and_it_is_paid_online():
         owner = await sign_in()
         text = await owner.open(f"/console/events/{event}/people/{buyer}")
         assert "Send the money, then" not in text
-        assert "Keep as fee" in text
+        assert "Keep the money" in text
         text = await owner.send({"action": "return", "amount": "25.00"})
         assert "What was paid online leaves your account at the payment provider." in owner.confirmation
         assert "The refund is granted." in text
-        assert "Keep as fee" not in text
+        assert "Keep the money" not in text
 
         async def refunded_amount():
             return provider.page_of(payment).refunded_minor
@@ -798,7 +798,7 @@ async def test_refund_promised_after_venue_change_cannot_be_kept():
         await platform.organizer.post(f"/v1/registrations/{ada}/cancel")
         owner = await sign_in()
         text = await owner.open(f"/console/events/{event}/people/{ada}")
-        assert "Keep as fee" not in text
+        assert "Keep the money" not in text
         await wait_for_recorded_refund(platform, provider, payments[0], 2500)
         await owner.open(f"/console/events/{event}")
         confirmation = await owner.client.post(

@@ -231,8 +231,8 @@ MUTANTS = (
         (
             Patch(
                 "veltrix.domain.money.returns",
-                "else order.returned_with(ticket)\n",
-                "else [ticket]\n",
+                "in order.returned_with(each)",
+                "in [each]",
             ),
         ),
         features=("conference",),

@@ -15,6 +15,12 @@ def _mutant(name: str, breaks: str, complaint: str, patch: Patch) -> Mutant:
 
 MUTANTS = (
     _mutant(
+        name="a private group shrinks below its minimum",
+        breaks="a private slot has one whole group",
+        complaint="no single whole group",
+        patch=Patch("veltrix.domain.slots.private", "if 0 < staying <", "if 1 < staying <"),
+    ),
+    _mutant(
         name="a slot with one place too many",
         breaks="no slot is oversold",
         complaint="; taken",  # from the capacity check's "gets …; taken … of …"

@@ -291,6 +291,28 @@ async def test_used_ticket_shows_the_day_only_if_it_was_checked_in_on_an_earlier
         await tab.open("about:blank")
 
 
+@pytest.mark.parametrize("is_offline", [False, True])
+async def test_one_code_admits_the_rest_of_its_group(tab, is_offline):
+    async with running_console() as (platform, _, _), served(platform) as url:
+        event = await platform.open_event(**BALL | {"payment": None})
+        code = (await platform.register(event, TABLE_ORDER)).json()["registration"]["seats"][0]["ticket"]
+        link = (await platform.organizer.post(f"/v1/events/{event}/doors", json={})).json()["url"]
+        await tab.emulate(width=320, dark=False, language="en")
+        await tab.open(url + link[link.index("/door/") :])
+        await tab.leave(
+            "document.querySelector('[name=name]').value = 'Tom'; document.forms[0].requestSubmit()"
+        )
+        await wait_on_page(tab, "document.body.innerText.includes('0 of 8')")
+        await tab.offline(is_offline)
+        await scan(tab, code)
+        await tab.click("Check in 7 more of this group")
+        await wait_on_page(tab, "document.body.innerText.includes('8 of 8')")
+        await tab.offline(False)
+        await wait_on_page(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
+        (order,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        assert all(ticket["checked_in_at"] for ticket in order["seats"])
+
+
 async def test_a_table_is_named_once_in_the_search_and_in_the_welcome(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(**BALL | {"payment": None})

@@ -125,7 +125,7 @@ function show(kind, title, lines, undo = null, owing = null, more = []) {
   part("next").textContent = texts.next;
   result.hidden = false;
   sound(kind);
-  if (kind === "yes") hide = setTimeout(() => (result.hidden = true), GREEN_MS);
+  if (kind === "yes" && !more.length) hide = setTimeout(() => (result.hidden = true), GREEN_MS);
 }
 
 // Empty the field. Not when a result disappears by itself: a scanner may be typing the next code.
@@ -210,6 +210,13 @@ function owed(ticket, minor = ticket.due_minor) {
   return fill(count > 1 ? texts.due_all : texts.due, { amount: amount(minor, ticket.currency), count });
 }
 
+// A button for the rest of the ticket's group, if anybody is missing.
+function admitRest(ticket) {
+  const rest = list.restOfGroup(ticket, chosen, new Date());
+  const label = fill(texts.rest_of_group, { count: rest.length });
+  return rest.length ? [button(label, () => decideAll(rest, false))] : [];
+}
+
 function welcome(tickets, undo = () => decideAll(tickets, true), payment = "") {
   const due = Math.max(0, ...tickets.map((ticket) => ticket.due_minor ?? 0));
   const names = tickets.map((ticket) => ticket.name || texts.erased);
@@ -219,7 +226,8 @@ function welcome(tickets, undo = () => decideAll(tickets, true), payment = "") {
   const warnings = [due && texts.pay, tickets.map(offTime).find(Boolean), unanswered(tickets)];
   const [warning, ...more] = warnings.filter(Boolean);
   const owing = due ? tickets[0] : null;
-  show(warning ? "look" : "yes", warning ?? texts.welcome, [...lines, ...more], undo, owing);
+  const title = warning ?? texts.welcome;
+  show(warning ? "look" : "yes", title, [...lines, ...more], undo, owing, admitRest(tickets[0]));
 }
 
 function refuse(reason, ticket, more = {}) {
@@ -232,7 +240,8 @@ function refuse(reason, ticket, more = {}) {
     : [];
   const owing = reason === "unpaid" && ticket?.due_minor ? ticket : null;
   const due = owing && owed(ticket);
-  show("no", text.title, [...named, used || fill(text.text ?? "", more), due], null, owing);
+  const rest = used && ticket ? admitRest(ticket) : [];
+  show("no", text.title, [...named, used || fill(text.text ?? "", more), due], null, owing, rest);
 }
 
 // -- scans -----------------------------------------------------------------------------------------

@@ -148,6 +148,14 @@ export class TicketList {
     return [...this.tickets.values()].filter(has).length;
   }
 
+  // The other members of a ticket's group who may come in, and have not yet.
+  restOfGroup({ group, seat }, list, now) {
+    const isMissing = (each) =>
+      each.group === group && each.seat !== seat && !this.entries(each, list).times &&
+      !this.refusal(each, list, now);
+    return group ? [...this.tickets.values()].filter(isMissing) : [];
+  }
+
   // How many came in on a list, of how many who may.
   counts(list) {
     let inside = 0;

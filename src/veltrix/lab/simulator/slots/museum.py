@@ -18,7 +18,7 @@ _SLOTS_PER_ROW: Final = 5
 
 def _event(random: LightRandom) -> dict[str, Any]:
     row = {"minutes": 20, "count": _SLOTS_PER_ROW, "capacity": random.choice([2, 4, 12])}
-    return {
+    event: dict[str, Any] = {
         "slug": "museum",
         "title": "Museum",
         "time_zone": "UTC",
@@ -32,6 +32,9 @@ def _event(random: LightRandom) -> dict[str, Any]:
             for key, (time, ticket_type) in _ROWS.items()
         ],
     }
+    if event["waitlist"] is None:  # the invariants of waitlists count places, not private slots
+        event["programme"][0]["slots"] |= {"exclusive": True, "min_people": 2}
+    return event
 
 
 def _random_slot(random: LightRandom, ticket_type: str) -> dict[str, Any]:
@@ -68,9 +71,10 @@ class Museum:
             entry_ticket_numbers = [
                 other["number"] for other in tickets if other["category"] == ticket["category"] == "std"
             ]
-            swap = {"seat": ticket["number"], "together": entry_ticket_numbers} | _random_slot(
-                random, ticket["category"]
-            )
+            swap = {
+                "seat": ticket["number"],
+                "together": entry_ticket_numbers if roll < 0.55 else [],
+            } | _random_slot(random, ticket["category"])
             await self._request(random, f"{path}/move", swap)
         elif roll < 0.85:
             await self._request(

@@ -1,0 +1,79 @@
+"""The rules for the group in a private (exclusive) slot, after its order was placed.
+
+A room for three to six people is closed to others once Ada has booked it. So she moves her whole group or
+nobody, and returns either all tickets or so few that three remain. A function that returns a text returns the
+detail of a refusal, or an empty string.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.orders.registration import Registration, Ticket
+from veltrix.domain.slots.timetable import Slot, find_slot
+
+
+def private_party(spec: EventSpec, order: Registration, ticket: Ticket) -> list[Ticket]:
+    """Return the order's tickets in this ticket's slot, if that is private."""
+    return next((party for slot, party in _parties(spec, order) if slot.key == ticket.slot), [])
+
+
+def record_smallest_groups(spec: EventSpec, before: Registration | None, after: Registration) -> None:
+    """Store the smallest group in the tickets that enter a private slot, as a term of their purchase.
+
+    Passes are exempt, and so is an order that had a private slot without that term.
+    """
+    old_parties = _parties(spec, before) if before else []
+    if after.visit or any(not ticket.smallest_group for _, party in old_parties for ticket in party):
+        return
+    old_slots = {item.number: item.slot for item in before.seats} if before else {}
+    minimums = {slot.key: slot.row.min_people for slot, _ in _parties(spec, after)}
+    after.seats = tuple(
+        item
+        if item.slot == old_slots.get(item.number)
+        else replace(item, smallest_group=minimums.get(item.slot or "", UNSET))
+        for item in after.seats
+    )
+
+
+def too_small_rest(spec: EventSpec, order: Registration, returned: Sequence[Ticket]) -> str:
+    """Refuse a buyer's return that leaves a private slot to too few people."""
+    numbers = {item.number for item in returned}
+    for slot, party in _parties(spec, order):
+        minimum = min(slot.row.min_people, *(ticket.smallest_group or 1 for ticket in party))
+        staying = sum(ticket.number not in numbers for ticket in party)
+        if 0 < staying < min(minimum, len(party)) and not slot.is_closed:
+            return f"slot {slot.key!r} needs {minimum} people; return all of its tickets together"
+    return ""
+
+
+def broken_group(spec: EventSpec, before: Registration, after: Registration) -> str:
+    """Refuse a buyer's change that splits a private group, or that takes a private slot for too few."""
+    for slot, party in _parties(spec, before):
+        if len({after.item(ticket.number).slot for ticket in party}) > 1:
+            return f"the group in slot {slot.key!r} moves only together"
+    old_tickets = {ticket.number: ticket for ticket in before.tickets()}
+    for slot, party in _parties(spec, after):
+        origins = [old_tickets.get(ticket.number) or replace(ticket, slot=UNSET) for ticket in party]
+        if not may_enter(spec, origins, slot):
+            return f"slot {slot.key!r} needs {slot.row.min_people} people"
+    return ""
+
+
+def may_enter(spec: EventSpec, party: Sequence[Ticket], slot: Slot) -> bool:
+    """Whether these tickets are enough for the slot, or already have a slot that needs as many people."""
+    own_slots = filter(None, (find_slot(spec, ticket.slot) for ticket in party))
+    return slot.row.min_people <= max(1, len(party), *(own.row.min_people for own in own_slots))
+
+
+def _parties(spec: EventSpec, order: Registration) -> list[tuple[Slot, list[Ticket]]]:
+    by_slot = dict[str, list[Ticket]]()
+    for ticket in order.tickets():
+        if ticket.slot:
+            by_slot.setdefault(ticket.slot, []).append(ticket)
+    slots = filter(None, (find_slot(spec, key) for key in by_slot))
+    return [(slot, by_slot[slot.key]) for slot in slots if slot.row.exclusive]

@@ -1,0 +1,74 @@
+"""The law that no sequence of a buyer's commands splits a private group, or makes it too small."""
+
+from collections import Counter
+from random import Random
+
+import pytest
+
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from veltrix.domain.commands import Actor, Cancel, Move, Register, Transfer
+from veltrix.domain.events.programme import ProgrammeItem, SlotRow, row_key_of
+from veltrix.domain.orders.registration import SEATED
+from veltrix.domain.rules_versions import Fix
+
+SMALLEST = {"vault": 2, "hall": 4}
+SLOTS = [f"{room}/{number}" for room in SMALLEST for number in (1, 2)]
+
+
+def booked_room(rules, people):
+    """Return a partition, its event, and a function that sends a command as the buyer of the first slot."""
+    partition = partition_with_rules(rules)
+    rows = [
+        SlotRow(key, 30, 2, 6, ("std",), exclusive=True, min_people=least) for key, least in SMALLEST.items()
+    ]
+    programme = tuple(ProgrammeItem("19:00", event_spec().title, slots=row) for row in rows)
+    kinds = make_ticket_type("std"), make_ticket_type("outside")
+    event = partition.create(event_spec(capacity=20, categories=kinds, programme=programme, passing_on=True))
+    request = Register("ada", dummy_payload("ada"), ("std",) * people, 1, slots=(SLOTS[0],) * people)
+    order = partition.submit(request, event, actor=Actor.REGISTRANT).decision.subject
+
+    def send(command, *arguments, **options):
+        return partition.submit(
+            command(order, *arguments, **options), event, actor=Actor.REGISTRANT, holder=1
+        ).decision
+
+    return partition, event, send
+
+
+def is_ever_broken(rules, seed):
+    random = Random(seed)
+    partition, event, send = booked_room(rules, people=5)
+    for step in range(12):
+        number, *others = random.sample(range(1, 6), random.randint(1, 3))
+        match random.randrange(4):
+            case 0:
+                send(Cancel, number, together=tuple(others))
+            case 1:
+                send(Move, number, "std", slot=random.choice(SLOTS), together=tuple(others))
+            case 2:
+                send(Move, number, "outside")
+            case _:
+                send(Transfer, f"friend{step}", dummy_payload(f"friend{step}"), number)
+        orders = [
+            order
+            for order in partition.state_of(event).registrations.values()
+            if order and order.status in SEATED
+        ]
+        people = Counter(ticket.slot for order in orders for ticket in order.tickets())
+        if len(people) > 1 or any(count < SMALLEST[row_key_of(slot)] for slot, count in people.items()):
+            return True
+    return False
+
+
+@pytest.mark.parametrize("rules", [Fix.PRIVATE_GROUPS.since - 1, Fix.PRIVATE_GROUPS.since])
+def test_a_private_group_stays_whole(rules):
+    assert any(is_ever_broken(rules, seed) for seed in range(40)) == (rules < Fix.PRIVATE_GROUPS.since)
+
+
+def test_an_order_from_before_the_update_returns_single_tickets_and_still_moves():
+    partition, _, send = booked_room(Fix.PRIVATE_GROUPS.since - 1, people=2)
+    partition.state.rules_version = Fix.PRIVATE_GROUPS.since
+    assert send(Move, 1, "std", slot="vault/2").refusal is None
+    assert send(Cancel, 2).refusal is None
+    assert send(Move, 1, "std", slot="vault/1").refusal is None
+    assert send(Move, 1, "std", slot="hall/1").refusal is not None

@@ -1,0 +1,128 @@
+"""A donor is no guest, and a donation is no fee."""
+
+import pytest
+
+from tests.support.console.browsing import running_console
+from tests.support.groups import GALA, GIFT, TICKET, act, buy, buy_with_invoice, documents
+from tests.support.platform import order_body, running_platform
+from tests.support.rescheduling import (
+    TRANSFER,
+    EventClient,
+    event_with_mail,
+    mails_after,
+    open_event_client,
+    settle,
+)
+from tests.support.series.series import create_weekly_series, fetch_dates
+from tests.support.site.ticket_form import words
+
+pytestmark = pytest.mark.extended
+
+QUESTIONS = [
+    {"key": "phone", "label": "Emergency phone", "kind": "text", "required": True},
+    {"key": "rules", "label": "House rules", "kind": "boolean", "required": True},
+    {"key": "diet", "label": "Diet", "kind": "text", "scope": "seat"},
+]
+
+
+async def totals(event, *names):
+    await settle()
+    payments = (await event.call("GET", "/summary"))["payments"]
+    return [payments[f"{name}_minor"] for name in names]
+
+
+async def test_donors_are_listed_but_not_counted():
+    async with running_console() as (platform, _, sign_in):
+        event = await open_event_client(platform, GALA, form={"questions": QUESTIONS})
+        await buy(event, GIFT, TICKET | {"answers": {"diet": "Vegan"}}, answers={"phone": "1", "rules": True})
+        await buy(event, GIFT, name="Bob", answers={"rules": True})
+        report = await event.call("GET", "/report")
+        assert {question["unanswered"]["places"] for question in report["questions"]} == {0}
+        owner = await sign_in()
+        people = words(await owner.open(f"{event.console}/people"))
+        assert "Everybody 1" in people and "Bob" in people
+        assert "Bob" not in words(await owner.open(f"{event.console}/people?answer=diet:"))
+
+
+@pytest.mark.parametrize("has_transfer", [True, False])
+async def test_a_donors_checkout_has_only_consents_and_avoids_the_door(has_transfer):
+    async with running_platform() as platform:
+        payment = {"at_door": True, "transfer": TRANSFER if has_transfer else None}
+        event = await open_event_client(platform, GALA, form={"questions": QUESTIONS}, payment=payment)
+        page = words((await platform.public.get(f"/e/{event.id}?n.gift=1&step=details")).text)
+        assert "House rules" in page and "Emergency phone" not in page
+        assert ("at the door" in page.lower()) != has_transfer
+        assert (await platform.register(event.id, order_body("Ada") | {"seats": [GIFT]})).status_code == 422
+        await event.order("Ada", [GIFT], answers={"phone": "1", "rules": True}, payment="at_door")
+
+
+async def test_a_donation_answers_no_invitation():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        await event.call("POST", "/invitations", addresses="ada@example.org")
+        await settle()
+        await buy(event, GIFT)
+        (invitation,) = (await event.call("GET", "/invitations"))["items"]
+        assert invitation["answer"] == "none"
+        assert "Will you join us?" in (await harness.platform.public.get(invitation["url"])).text
+
+
+async def test_donors_get_their_own_messages_and_the_cancellation():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        await buy(event, TICKET)
+        await buy(event, GIFT, name="Bob")
+        message = {"texts": {"en": {"subject": "News", "text": "News"}}, "send": {"when": "now"}}
+        for to, reader in ({"status": "confirmed"}, "ada"), ({"category": "gift"}, "bob"):
+            assert set(await mails_after(harness, event.call("POST", "/messages", to=to, **message))) == {
+                reader
+            }
+        assert set(await mails_after(harness, event.call("POST", "/cancel"))) == {"ada", "bob"}
+
+
+@pytest.mark.parametrize(("rules", "expected"), [(14, [3250, 0, 3250]), (15, [2000, 1250, 3250])])
+async def test_what_the_terms_keep_of_a_donation_stays_a_donation(rules, expected):
+    async with running_platform(rules_version=rules) as platform:
+        event = await open_event_client(platform, GALA)
+        await event.cancel_as_attendee(await buy(event, TICKET, GIFT))
+        assert await totals(event, "fee", "donated", "refund") == expected
+
+
+async def test_the_organizer_keeps_a_donation_as_a_donation_and_can_still_refund_it():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        order = await buy_with_invoice(event, GIFT)
+        preview = (await harness.platform.public.get(f"/r/{order['link']}/cancel")).text
+        assert "€12.50 stays a donation" in preview and "cancellation fee" not in preview
+        await act(event, order, "cancel")
+        sent = await mails_after(harness, act(event, order, "money-returns", keep=True))
+        assert "Thank you for your donation" in sent["ada"] and "fee" not in sent["ada"]
+        assert await totals(event, "fee", "donated", "refund") == [0, 2500, 0]
+        assert not any(line.kept for line in (await documents(event, order))[-1].lines)
+        await act(event, order, "payments", amount_minor=-1000)
+        assert await totals(event, "fee", "donated", "due") == [0, 1500, 0]
+
+
+async def test_the_invoice_of_a_cancelled_event_does_not_call_the_donation_cancelled():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        order = await buy_with_invoice(event, TICKET, GIFT)
+        await event.call("POST", "/cancel")
+        await act(event, order, "money-returns", percent=100)
+        (line,) = (await documents(event, order))[-1].lines
+        assert line.category == "gift" and not line.kept
+
+
+@pytest.mark.parametrize("is_kept", [True, False])
+async def test_a_donation_moves_to_another_date_unless_it_was_kept(is_kept):
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        series = await create_weekly_series(platform, event=event.id, rule="FREQ=WEEKLY;COUNT=2", open=True)
+        other = EventClient(platform, (await fetch_dates(platform, series))[1]["event"])
+        order = await buy(event, GIFT, TICKET)
+        await event.call("POST", "/cancel")
+        if is_kept:
+            await act(event, order, "money-returns", percent=100)
+        await act(event, order, "other-dates", event=other.id)
+        assert await totals(other, "donated", "paid", "due") == ([0, 4000, 0] if is_kept else [2500, 6500, 0])
+        assert (await event.read(order))["payment"]["paid_minor"] == 2500 * is_kept

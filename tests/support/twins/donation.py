@@ -1,0 +1,238 @@
+"""The donation twin: the second installation has a donation in each order, and people who only donate.
+
+Both events offer the donation, and ask questions. Amounts, and the lines that name a donation or a donor, are
+removed from all outputs, so that the other lines stay aligned.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import replace
+from typing import Any
+
+import httpx
+import lxml.html
+
+from tests.support.money_stories import admission_steps, gala_steps, money_steps, ticket_steps, venue_steps
+from tests.support.money_stories.player import Player, Setup
+from tests.support.money_stories.snapshot import Json
+from tests.support.money_stories.steps import Action
+from tests.support.money_stories.transport import Response, Transport
+from tests.support.money_stories.world import Person
+from tests.support.released.stored import ExpectedChange
+from tests.support.twins.comparison import MISSING
+from tests.support.twins.installation import Installation
+from tests.support.twins.outputs import MAIL, Output, Outputs
+
+_STEPS = (
+    *(ticket_steps.order, ticket_steps.add_meal, ticket_steps.add_ticket, ticket_steps.rebook),
+    *(ticket_steps.change_address, ticket_steps.correct_address, gala_steps.pay_in_full, gala_steps.check_in),
+    *(money_steps.pay_online, money_steps.wait, admission_steps.answer_application),
+    *(admission_steps.await_draw, admission_steps.add_seats, admission_steps.release_overdue),
+    *(venue_steps.change_seat, venue_steps.change_entry_time, venue_steps.book_tour),
+    venue_steps.order_with_limited_code,
+)
+"""The other steps choose by amounts, or can turn a guest's order into a donor's."""
+_QUESTIONS = [
+    {"key": "diet", "label": "Diet", "kind": "choice", "choices": {"vegan": "Vegan"}, "scope": "seat"},
+    {"key": "phone", "label": "Emergency phone", "kind": "text"},
+]
+_INVITED = "invited@example.org"
+_SUBJECT = "The door code"
+_DONATION = re.compile(r"\bgift\b|donation|donor|/r/\w+/cancel\b", re.IGNORECASE)
+"""The buyer's dialog for returns also takes back a donation, even if all tickets are used."""
+_LINES = "//li | //tr | //option | //label | //p | //a | //input | //button"
+_AMOUNT = re.compile(r"[€−-]+[\d,.]*\d\.\d\d|(€|EUR)[\d,.]*\d|\b\d+\.\d\d\b")
+_IN_A_LIST = re.compile(r"\bgift[,;· ]+(?=\d+\s×|std|kid|vip|family)")
+_FRAME = re.compile(r"AMOUNT|<(td|path) .*")
+"""What remains of a removed line in a mail, and the drawings of ticket codes."""
+_TICKET_NUMBER = re.compile(
+    r"(seat[=-]|add=|(?:seat|add|s\d+\.key) value=|ticket[s/-]+|(?:with|spot)\.|/cancel)\d+"
+    r"|(T1)\w{3}(?: \w{5}){4}|(name=(?:key|seen\w*) value=).*|\b\d+(?=\.(?:name|email|answer))"
+)
+_AMOUNT_FIELD = re.compile(r".*_minor|total|paid|due|Price in total|Paid|Still owed")
+_TICKET_NUMBER_FIELDS = ("number", "seat", "addon_to", "part_of", "group")
+"""A donation has a ticket number, so the numbers of later tickets are ids that differ."""
+
+
+class _Guests(Player):
+    """Orders the story's tickets, without its donations."""
+
+    donations: tuple[Json, ...] = ()
+
+    def __init__(self, transport: Transport, setup: Setup, seed: int) -> None:
+        kind = "series" if setup.kind == "pass" else setup.kind  # the sale of passes takes no donations
+        super().__init__(transport, replace(setup, kind=kind, is_gala=True), seed)
+
+    async def request(self, person: Person | None, method: str, path: str, body: Any = None) -> Response:
+        if method == "POST" and path == "/v1/events":
+            body = body | {"form": {"questions": _QUESTIONS}}
+        elif method == "POST" and path == "/v1/bookings":
+            body = body | {"dates": [self._order(date) for date in body["dates"]]}
+        elif method == "POST" and path.endswith("/registrations"):
+            body = self._order(body)
+        return await super().request(person, method, path, body)
+
+    def _order(self, order: Json) -> Json:
+        tickets = [ticket for ticket in order["seats"] if ticket["category"] != "gift"]
+        first, *others = tickets or [{"category": "std"} | self.entry_time(min)]
+        return order | {"seats": [*self.donations, first | {"answers": {"diet": "vegan"}}, *others]}
+
+
+class _DonatingGuests(_Guests):
+    donations = ({"category": "gift"},)
+
+
+class _FilteredOutput(Output):
+    def content(self) -> dict[str, Any]:
+        return _masked(_without_lines(super().content(), _DONATION))
+
+
+class _FilteredOutputs(Outputs):
+    hidden = _DONATION
+    """Matches what names a donation, a donor or a donor's order."""
+
+    def append(self, output: Output) -> None:
+        is_for_donor = output.media_type == MAIL and b"Donor" in output.body
+        if not (is_for_donor or self.hidden.search(output.label)) or _SUBJECT in output.label:
+            super().append(_FilteredOutput(_masked(output.label), *output[1:]))
+
+    async def add_response(self, response: httpx.Response) -> None:
+        """At the end, also hide the lines from the crawler, so that it follows the same links."""
+        body, media_type = await response.aread(), response.headers.get("content-type", "")
+        if body and media_type.startswith("text/html"):
+            # The console labels a ticket with its number, and the buyer's pages with its position.
+            page = re.sub(rb"Ticket \d+", b"Ticket N", body) if "/console/" in response.url.path else body
+            response._content = _without_elements(page, self.hidden)
+        elif body and media_type.startswith("application/json"):
+            response._content = json.dumps(_without_lines(json.loads(body), self.hidden)).encode()
+        await super().add_response(response)
+        if self.stage != "end":
+            response._content = body
+
+
+def _without_elements(page: bytes, hidden: re.Pattern[str]) -> bytes:
+    document = lxml.html.document_fromstring(_IN_A_LIST.sub("", page.decode()))
+    for line in document.xpath(_LINES):
+        if hidden.search(lxml.html.tostring(line, encoding="unicode", with_tail=False)):
+            line.drop_tree()
+    return lxml.html.tostring(document, encoding="utf-8")
+
+
+def _without_lines(value: Any, hidden: re.Pattern[str]) -> Any:
+    """Remove the innermost list items that match."""
+    if isinstance(value, dict):
+        return {name: _without_lines(inner, hidden) for name, inner in value.items() if name != "gift"}
+    if isinstance(value, list):
+        items = (_without_lines(item, hidden) for item in value)
+        return [item for item in items if not hidden.search(repr(item))]
+    return _IN_A_LIST.sub("", value) if isinstance(value, str) else value
+
+
+def _masked(value: Any, field: str = "") -> Any:
+    if _AMOUNT_FIELD.fullmatch(field) or field in _TICKET_NUMBER_FIELDS:
+        return None
+    match value:
+        case dict():
+            return {_masked(name): _masked(inner, name) for name, inner in value.items()}
+        case list():
+            return [item for item in map(_masked, value) if not _FRAME.fullmatch(str(item))]
+        case str():
+            return _TICKET_NUMBER.sub(r"\1\2\3N", _AMOUNT.sub("AMOUNT", value))
+    return value
+
+
+class WithoutDonations(Installation):
+    player_type = _Guests
+
+    def __init__(self, *arguments) -> None:
+        super().__init__(*arguments)
+        self.outputs = _FilteredOutputs()
+        self._client = self._connect()
+
+    def plays(self, action: Action) -> bool:
+        return action in _STEPS
+
+    async def after_story(self, player: Player) -> None:
+        """Invite somebody, let the donors come, and write to everybody who attends."""
+        # Without a guest who has paid, the donors would replace the pages' empty states.
+        sold = [
+            order.event for order in player.snapshot.registrations if order.tickets and order.amount("paid")
+        ]
+        path = f"/v1/events/{(sold or player.events)[0].id}"
+        await player.request_ok("POST", f"{path}/invitations", {"addresses": _INVITED})
+        await player.settle()
+        (invitation,) = (await player.read(f"{path}/invitations"))["items"]
+        if sold:
+            await self._donate(path, invitation["url"].rpartition("/")[2])
+        await player.settle()
+        texts = {"en": {"subject": _SUBJECT, "text": "It is 1234."}}
+        await player.request_ok("POST", f"{path}/messages", {"texts": texts, "send": {"when": "now"}})
+        await player.settle()
+
+    async def _donate(self, event_path: str, invitation: str) -> None:
+        """Nobody donates here."""
+
+
+class WithDonations(WithoutDonations):
+    player_type = _DonatingGuests
+
+    async def _donate(self, event_path: str, invitation: str) -> None:
+        recorded, orders = len(self.outputs), list[str]()
+        for email, options in (("donor@example.org", {}), (_INVITED, {"invitation": invitation})):
+            contact = {"name": "Donor", "email": email}
+            body = {"contact": contact, "payment": "at_door", "seats": [{"category": "gift"}]} | options
+            path, key = f"{event_path}/registrations", f"donor-{len(orders):032}"
+            response = await self._client.post(path, json=body, headers={"idempotency-key": key})
+            assert response.is_success, response.text
+            order, payment = (
+                response.json()["registration"]["id"],
+                {"amount_minor": 2500, "source": "at_door"},
+            )
+            await self.remote.api(self.organizer, "POST", f"/v1/registrations/{order}/payments", payment)
+            orders.append(order.removeprefix("reg_"))
+        del self.outputs[recorded:]
+        self.outputs.hidden = re.compile("|".join([_DONATION.pattern, *orders]), re.IGNORECASE)
+
+
+MAY_DIFFER = (
+    ExpectedChange(
+        "The books and the lists of payments have the donations' money.",
+        r".* /(v1/((orders/\S+/)?journal|invoice-books|jobs/\S+/file"
+        r"|events/\w+/(payments|payment-books|door-summary))"
+        r"|console/(finances|invoices/books|\S+/(payments|money)))\b.*",
+    ),
+    ExpectedChange(
+        "Donations are paid, without VAT.",
+        field=r".*\.(taxes\w*\[\]|payments\.(received|registrations|payers)).*",
+    ),
+    ExpectedChange(
+        "Donors' orders are orders.",
+        r".*/summary\b.*",
+        r"body\.(registrations\.confirmed|hours\[\](\.registrations)?)",
+    ),
+    ExpectedChange("Donors' orders have facts.", field=r"body\.(resume_cursor|after|Recent deliveries\[\])"),
+    ExpectedChange(
+        "A day with only donations has sales.",
+        r".*/report.*",
+        r"body\.([Dd]ays|Sales by day)\[\]",
+        before=MISSING,
+    ),
+    ExpectedChange(
+        "A larger invoice needs an address.", r".*/invoices?\?.*", r"body\.(needs_address|Invoice\[\])"
+    ),
+    ExpectedChange(
+        "An invoice's page names the donation.",
+        r".*(mail to|/invoices/).*",
+        r".*(pages|ApplicableTradeTax)\[\]",
+    ),
+    ExpectedChange("Donors hear of a new date.", r".*/postpone-impact\b.*", "body.people"),
+    ExpectedChange("Bulk actions include donors' orders.", r".*/actions\b.*", r"body\.Bulk action\[\]"),
+    ExpectedChange("A cancellation asks whether to refund the donations.", r".*what=cancel\b.*"),
+    ExpectedChange(
+        "These lists have an entry for each item, so an empty one for a donation.",
+        r".*/(export|data|people)\b.*",
+        r".*\.(seat_answers\[\]|seats|slot|spot|addon_to)",
+    ),
+)
