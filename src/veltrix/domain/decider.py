@@ -34,6 +34,7 @@ from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.draws.drawing import is_drawing
 from veltrix.domain.rules.draws.guard import guard_entries
 from veltrix.domain.rules.legacy.table import LEGACY_RULES
+from veltrix.domain.rules.lookup import further_facts
 from veltrix.domain.rules.rule_set import RuleSet, Step, Steps
 from veltrix.domain.rules.table import CURRENT_RULES
 from veltrix.domain.rules_versions import Since, as_read_by
@@ -396,7 +397,10 @@ def _promote(
     while facts := rules.promotions(event, now_ms, limit - len(promoted), offering=offering):
         for fact in facts:
             _apply(rules, state, event, fact, now_ms)
-        promoted += facts
+            promoted.append(fact)
+            for further in further_facts(event, fact, fact.together[1:], now_ms) if fact.together else ():
+                _apply(rules, state, event, further, now_ms)
+                promoted.append(further)
         if not rules.promotes_in_rounds or len(promoted) == limit:
             event.is_waitlist_checked = False
             return promoted

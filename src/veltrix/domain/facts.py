@@ -331,7 +331,7 @@ class Fact:
     together: tuple[int, ...] = ()
     """The tickets that one command cancelled or moved, if several. Only the first one's fact causes mails."""
     note: str | None = None
-    """The organizer's note on a cancelled time slot."""
+    """The organizer's note on a cancelled time slot, for mails, whose sender may have an older event."""
 
     def is_about(self, item: Ticket) -> bool:
         """Whether the fact names the item or its group ticket."""

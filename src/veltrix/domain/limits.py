@@ -1007,6 +1007,7 @@ MESSAGE_RECIPIENTS_KEPT_DAYS: Final = 30  # so that a message to several dates r
 PINNED_MESSAGES_SHOWN: Final = 3  # on one page, the newest
 PINNED_MESSAGE_DAYS: Final = 90  # after the event's end, or after sending if that is later
 CHANGE_NOTE_MAX_CHARS: Final = 500
+SLOT_NOTES_MAX: Final = 50  # an event keeps the notes of this many cancellations of time slots
 CHANGE_SHOWN_DAYS: Final = 14  # on the event's public page
 MESSAGES_CACHED: Final = 16
 MESSAGE_PORTION_MIN: Final = 20  # people to whom a message goes at once; more while mails leave quickly

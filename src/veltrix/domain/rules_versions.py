@@ -117,7 +117,7 @@ NEW_COMMANDS: Final[dict[type[Command], int]] = {
 NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     AddTicket: {"allowance": 12, "slot": 12},
     Approve: {"declined_person": 12},
-    Cancel: {"returned": 13, "together": 15, "note": 15},
+    Cancel: {"returned": 13, "together": 15},
     CancelEvent: {"postponed_ms": 15},
     ErasePerson: {"applications": 12},
     RecordPayment: {"device": 12, "test": 13, "recovered": 14},
@@ -145,7 +145,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     Move: {"slot": 12, "together": 12, "whole_category": 15},
     ProgrammeItem: {"slots": 12, "next_date": 13},
     SlotRow: {"numbering": 13, "offsets": 14, "exclusive": 14, "min_people": 14, "surplus": 15},
-    ChangeEvent: {"note": 12, "silent": 12, "rescheduling": 13, "keep_sold_vat": 14},
+    ChangeEvent: {"note": 12, "silent": 12, "rescheduling": 13, "keep_sold_vat": 14, "slot_note": 15},
     Draw: {"proves_winners": 12, "publishes_removals": 13},
     EventSpec: {name: setting.since for name, setting in SETTINGS.items() if setting.since > BASE_RULES}
     | {"quantity_discounts": 12, "hall": 12, "postponed_ms": 14, "refund_cutoffs": 14, "abandoned": 15},
@@ -209,6 +209,8 @@ class Fix(Enum):
     TICKET_REFUND_RIGHTS = 15, "the published refund terms for tickets that are granted after a move"
     OFFER_ENDS_AT_START = 15, "automatic refund offers that end at the event's new start"
     DONATION_IS_NO_FEE = 15, "kept donations that stay donations"
+    DONOR_FREES_INVITATION = 15, "invitations that are free again once only a donation is left"
+    EXTENSION_FOLLOWS_SLOTS = 15, "events that get their own times back when outer slots are gone"
     PRIVATE_GROUPS = 15, "groups that keep a private slot's smallest size, and move together"
     ONE_NOTICE = 15, "one mail when several tickets of an order are cancelled or moved"
     VAT_KEEPS_SPLIT = 15, "VAT corrections that keep the split of earlier sales"

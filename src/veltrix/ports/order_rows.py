@@ -95,7 +95,7 @@ class OrderRow(NamedTuple):
     arrival: int
     labels: Label
     person: str
-    """The ledger's hash of the contact's address while the registration is active, and otherwise empty."""
+    """The ledger's hash of the contact's address while the registration has active tickets, or else empty."""
     figures: Mapping[str, int]
     """What the registration adds to its event's totals, by name."""
     movements: Sequence[Movement] = ()

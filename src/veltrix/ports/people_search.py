@@ -11,8 +11,6 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Protocol
 
-from msgspec import UNSET
-
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Rates
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
@@ -188,8 +186,8 @@ class GuestList:
             registration.person,
             *(ticket.person for ticket in registration.guests() if ticket.person),
         ]
-        if registration.invitation is not UNSET:
-            keys.append(str(registration.invitation))
+        if invitation := registration.invitation or (has_returned_all and registration.donor_invitation):
+            keys.append(str(invitation))
         for key in keys:
             if status in ACTIVE:
                 self.active[key] = registration.id

@@ -373,8 +373,12 @@ def _fold_and_intern(pairs: Iterable[tuple[str, str]]) -> Iterator[tuple[str, st
 
 
 def _duplicate_entries(entries: Iterable[_IndexEntry]) -> list[_IndexEntry]:
-    """Return the active registrations of people who have more than one."""
-    active = [entry for entry in entries if entry.registration.status in ACTIVE]
+    """Return the active registrations of people who have more than one, apart from donations."""
+    active = [
+        entry
+        for entry in entries
+        if entry.registration.status in ACTIVE and not entry.registration.is_donation
+    ]
     counts = Counter(entry.registration.person for entry in active)
     return [entry for entry in active if counts[entry.registration.person] > 1]
 

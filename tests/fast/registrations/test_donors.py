@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.console.browsing import running_console
+from tests.support.console.forms import form_of
 from tests.support.groups import GALA, GIFT, TICKET, act, buy, buy_with_invoice, documents
 from tests.support.platform import order_body, running_platform
 from tests.support.rescheduling import (
@@ -65,6 +66,43 @@ async def test_a_donation_answers_no_invitation():
         (invitation,) = (await event.call("GET", "/invitations"))["items"]
         assert invitation["answer"] == "none"
         assert "Will you join us?" in (await harness.platform.public.get(invitation["url"])).text
+
+
+async def test_an_invitee_who_keeps_only_the_donation_has_declined_and_can_accept_again():
+    async with event_with_mail(**GALA) as harness:
+        event, public = EventClient(harness.platform, harness.event), harness.platform.public
+        await event.call("POST", "/invitations", addresses="ada@example.org")
+        await settle()
+        url = (await event.call("GET", "/invitations"))["items"][0]["url"]
+        order = await buy(event, TICKET, GIFT, invitation=url.rpartition("/")[2])
+        assert "You’re coming" in (await public.get(url)).text
+        await event.cancel_as_attendee(order, seat=1)
+        assert (await event.call("GET", "/invitations"))["items"][0]["answer"] == "no"
+        assert "invitation was accepted" not in (await public.get(url)).text
+        await buy(event, TICKET, invitation=url.rpartition("/")[2])
+
+
+@pytest.mark.parametrize(("keys", "duplicates"), [(("gift", "std", "gift"), 0), (("std", "gift", "std"), 2)])
+async def test_a_donation_is_no_second_registration(keys, duplicates):
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await open_event_client(platform, GALA), await sign_in()
+        orders = [await buy(event, {"category": key}) for key in keys]
+        await settle()
+        assert (await event.call("GET", "/summary"))["registered_twice"] == duplicates
+        assert len((await event.call("GET", "/registrations?twice=true"))["items"]) == duplicates
+        pages = [await owner.open(f"{event.console}/people/{order['id']}") for order in orders]
+        assert sum("has more than one order" in page for page in pages) == duplicates
+
+
+async def test_the_checkout_warns_only_of_a_second_order_with_tickets():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA, payment={"at_door": True})
+        for key, is_placed in ("gift", True), ("std", True), ("gift", True), ("std", False):
+            form = form_of((await platform.public.get(f"/e/{event.id}?n.{key}=1&step=details")).text)
+            response = await platform.public.post(
+                f"/e/{event.id}", data=form | order_body()["contact"], follow_redirects=True
+            )
+            assert response.url.path.startswith("/r/") == is_placed, key
 
 
 async def test_donors_get_their_own_messages_and_the_cancellation():

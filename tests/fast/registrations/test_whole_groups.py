@@ -1,5 +1,7 @@
 """A group stays one thing: in a private slot, in mails and invoices, and on its order's page."""
 
+from html import escape
+
 import pytest
 
 from tests.support.groups import (
@@ -19,6 +21,7 @@ from tests.support.rescheduling import EventClient, event_with_mail, mails_after
 from tests.support.series.passes import post_as_holder
 from tests.support.series.series import create_weekly_series, fetch_dates
 from tests.support.site.ticket_form import words
+from tests.support.slots import programme_item
 
 pytestmark = pytest.mark.extended
 
@@ -83,9 +86,31 @@ async def test_a_cancelled_slot_gives_one_mail_with_the_note_and_a_way_on(donati
         order = await buy_with_invoice(event, *[IN_VAULT] * 3, IN_VAULT | {"attendee": BOB}, *donations)
         note = "The <lock> is {{ broken }}."
         sent = await mails_after(harness, event.call("POST", "/slots/cancel", slots=["vault/1"], note=note))
-        assert set(sent) == {"ada", "bob"} and note in sent["ada"]
+        assert set(sent) == {"ada", "bob"} and note in sent["ada"] and note in sent["bob"]
         assert sent["ada"].partition("Book another time: ")[2].split()[0].endswith(f"/e/{event.id}")
         assert len(await documents(event, order)) == document_count
+        page = (await harness.platform.public.get(f"/r/{order['link']}")).text
+        assert "has cancelled this time slot" in page and escape(note) in page
+
+
+async def test_waiting_people_get_one_mail_with_the_note_of_their_own_slot():
+    tour = programme_item("tour", "19:00", "meal", capacity=1)
+    async with event_with_mail(**GALA | {"programme": [tour], "waitlist": {"size": 9}}) as harness:
+        event = EventClient(harness.platform, harness.event)
+        for name, slot, people in ("Ada", "tour/1", 1), ("Bob", "tour/1", 3), ("Cleo", "tour/2", 1):
+            await event.order(
+                name, [TICKET | {"timed_addons": [{"category": "meal", "slot": slot}]}] * people
+            )
+
+        async def cancel_both():
+            await event.call("POST", "/slots/cancel", slots=["tour/1"], note="No guide.")
+            await event.call("POST", "/slots/cancel", slots=["tour/2"], note="No light.")
+
+        sent = await mails_after(harness, cancel_both())
+        assert {name for name, text in sent.items() if "No guide." in text} == {"ada", "bob"}
+        assert {name for name, text in sent.items() if "No light." in text} == {"cleo"}
+        facts = (await harness.platform.organizer.get("/v1/facts")).json()["items"]
+        assert sum("registration.seat_cancelled" in fact["type"] for fact in facts) == 5
 
 
 @pytest.mark.parametrize(

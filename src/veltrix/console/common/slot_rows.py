@@ -13,6 +13,10 @@ from veltrix.schemas.events import EventOut, ProgrammeItemOut, SlotRowOut
 from veltrix.schemas.slots import SlotList, SlotOut
 
 
+def slot_number(slot: SlotOut) -> int:
+    return int(slot.key.rpartition("/")[2])
+
+
 def start_ms(slot: SlotOut) -> int:
     return round(datetime.fromisoformat(slot.start_time).timestamp() * 1000)
 
@@ -24,7 +28,7 @@ class SlotRowView(NamedTuple):
 
     def is_closed(self, slot: SlotOut) -> bool:
         """Whether the slot itself was cancelled, whatever became of its day."""
-        return int(slot.key.rpartition("/")[2]) in self.settings.closed
+        return slot_number(slot) in self.settings.closed
 
     @property
     def open_slots(self) -> list[SlotOut]:

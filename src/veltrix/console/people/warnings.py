@@ -25,7 +25,7 @@ from veltrix.domain.events.times import is_reached
 from veltrix.formatting.formats import format_amount_input
 from veltrix.kit.parts import Tone
 from veltrix.payments.online.operations import PaymentShown, RefundOut
-from veltrix.schemas.registration_responses import BalanceOut
+from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut
 
 _SEPA_CURRENCY: Final = "EUR"
 _DUPLICATES_SEARCHED: Final = 20
@@ -77,7 +77,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
         )
         text = words["returned_text"].format(email=contact.email)
         alerts.insert(0, Alert(words["returned"], text, [*correct, unblock], "bad"))
-    if not contact.email:
+    if not (contact.email and _has_tickets(order.registration)):
         return alerts
     # Point out other orders with the same e-mail address, which may be accidental duplicates.
     matches = await search_orders(
@@ -85,7 +85,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
     )
     duplicate_ids = [
         other.id
-        for other in matches.items
+        for other in filter(_has_tickets, matches.items)
         if other.id != own_id and other.contact and other.contact.email.lower() == contact.email.lower()
     ]
     if duplicate_ids:
@@ -98,6 +98,10 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
         show_duplicates = Action(words["look"].format(count=len(duplicate_ids)), href, dialog=False)
         alerts.append(Alert(words["twice"], text="", actions=[show_duplicates]))
     return alerts
+
+
+def _has_tickets(order: RegistrationOut) -> bool:
+    return any(item.admits and item.status == "active" for item in order.seats)
 
 
 async def _application_alert(visitor: Visitor, order: Order) -> Alert:

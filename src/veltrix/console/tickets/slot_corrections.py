@@ -12,13 +12,13 @@ from typing import Final
 
 from veltrix.console.common.confirmation import ask_confirmation
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.console.common.slot_rows import SlotRowView, start_ms
+from veltrix.console.common.slot_rows import SlotRowView, slot_number, start_ms
 from veltrix.console.tickets.form_values import Row as FormValues
 from veltrix.console.tickets.slot_forms import is_private
 from veltrix.console.tickets.slot_times import RowTimes
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import end_ms, instant_ms, local_time
-from veltrix.domain.slots.timetable import is_night
+from veltrix.domain.slots.timetable import MORNING, is_night
 from veltrix.schemas.events import EventOut
 from veltrix.web.problems import FieldFault, invalid_body
 from veltrix.web.requests import HttpResponse
@@ -33,11 +33,12 @@ def with_cancelled_slots(event: EventOut, row: SlotRowView, typed: RowTimes) -> 
         return typed._replace(slot_fields=typed.slot_fields | {"closed": []})
     if not row.settings.closed and len(typed.starts_ms) >= len(row.slots):
         return typed
-    numbers = [int(slot.key.rpartition("/")[2]) for slot in row.slots]
+    numbers = map(slot_number, row.slots)
     starts_ms = list(map(start_ms, row.slots)) if _stays_in_place(row, typed) else _moved_starts(row, typed)
     wanted = set(typed.starts_ms)
     closed = sorted(number for number, at_ms in zip(numbers, starts_ms, strict=True) if at_ms not in wanted)
     all_ms = sorted(wanted.union(starts_ms))
+    # A cancelled slot may come first, even on the date before the first typed time.
     first, first_typed = (local_time(times[0], event.time_zone) for times in (all_ms, typed.starts_ms))
     day_start = _period(event, typed)[0]
     dates_later = typed.item_fields.get("next_date", is_night(first_typed[11:16], day_start))
@@ -89,7 +90,10 @@ def _period(event: EventOut, times: RowTimes) -> tuple[str, str]:
 def ask_about_doubtful_times(
     visitor: Visitor, event: EventOut | None, fields: Fields, times: RowTimes, row: SlotRowView | None = None
 ) -> HttpResponse | None:
-    """Ask for a confirmation of the new slots that are outside the event, overlap or were cancelled."""
+    """Ask for a confirmation of the new slots that are outside the event, overlap or were cancelled.
+
+    A new event (None) takes its times from its slots, so the doubtful ones are those at night.
+    """
     if _QUESTION in fields.get("sure", ""):
         return None
     zone = event.time_zone if event else fields["time_zone"]
@@ -111,6 +115,8 @@ def ask_about_doubtful_times(
         doubts |= {
             at_ms: "outside" for at_ms in set(times.starts_ms) - known if not first_ms <= at_ms <= last_ms
         }
+    else:
+        doubts |= {at_ms: "night" for at_ms in times.starts_ms if local_time(at_ms, zone)[11:16] < MORNING}
     words = visitor.text["slots"]["doubts"]
     lines = [
         (visitor.fmt.when(at_ms, zone, at_ms + length_ms, short=True), words[doubts[at_ms]])

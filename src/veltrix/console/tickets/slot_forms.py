@@ -207,7 +207,7 @@ def _fill_item(item: _Body, times: RowTimes, form: FormValues, title: str, locat
         raise invalid_body(FieldFault("/title", "missing"))
     item.pop("next_date", None)
     item |= times.item_fields | {"title": edited_text(item["title"], title, form.language)}
-    for name in ("offsets", "exclusive", "min_people"):  # the API omits their defaults
+    for name in ("offsets", "exclusive", "min_people", "surplus"):  # the API omits their defaults
         item["slots"].pop(name, None)
     item["slots"] |= row_settings(form, times) | {
         "place": edited_text(item["slots"]["place"], location, form.language),
@@ -260,4 +260,4 @@ def _slot_capacity(body: _Body, pool_key: str) -> int:
     rows = [row for row in _slot_rows(body) if pool_type_keys.intersection(row["categories"])]
     if not pool_type_keys <= slot_type_keys:
         return 0
-    return sum(row["count"] * row["capacity"] for row in rows)
+    return sum((row["count"] - len(row.get("surplus", ()))) * row["capacity"] for row in rows)

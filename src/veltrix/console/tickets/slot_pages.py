@@ -17,7 +17,7 @@ from typing import Any, Final
 from veltrix.console.common.confirmation import ask_confirmation, count_recipients
 from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
-from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names
+from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names, slot_number
 from veltrix.console.common.text_edits import review_translations
 from veltrix.console.common.ticket_types import currency_of, ticket_types
 from veltrix.console.setup.settings_dialogs import programme_days
@@ -98,9 +98,8 @@ class SlotPages:
             return await _form(visitor, event, None, fields)
         with on_problem(_form, visitor, event, None, fields):
             patch = add_rows_patch(event, FormValues(fields, original={}), visitor.text["slots"]["category"])
-            if question := ask_about_doubtful_times(
-                visitor, event, fields, _submitted_times(event, None, fields)
-            ):
+            times = _submitted_times(event, None, fields)
+            if question := ask_about_doubtful_times(visitor, event, fields, times):
                 return question
             await _save(visitor, event, patch, fields)
         return visitor.redirect(_path(event), "saved")
@@ -167,8 +166,7 @@ class SlotPages:
                 }
                 await visitor.api.post(f"/v1/events/{event.id}/slots/cancel", body, key=fields.get("key", ""))
             else:
-                # A slot's key has the form ROW/NUMBER.
-                numbers = [int(slot.key.rpartition("/")[2]) for slot in slots]
+                numbers = list(map(slot_number, slots))
                 await _save(visitor, event, close_slots_patch(event, row.settings, numbers), fields)
         # A draft drops a row once all its slots are closed, so the row's page may no longer exist.
         return visitor.redirect(_path(event, row if slot_key and event.status != "draft" else None), "saved")
@@ -226,11 +224,11 @@ async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields
 
 async def _named_slots(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut]) -> set[str]:
     """Return the keys of those slots that any order names. Pages hide the other cancelled slots."""
-    return {booking.slot for booking in await _bookings(visitor, event, slots, ended="true")}
+    return {booking.slot for booking in await _bookings(visitor, event, slots, with_ended=True)}
 
 
 async def _bookings(
-    visitor: Visitor, event: EventOut, slots: Sequence[SlotOut], ended: str = "false"
+    visitor: Visitor, event: EventOut, slots: Sequence[SlotOut], *, with_ended: bool = False
 ) -> list[SlotBooking]:
     """Return the bookings of some slots, by filtering those of their common row or else of the event."""
     row_keys = {slot.item for slot in slots}
@@ -238,6 +236,7 @@ async def _bookings(
     keys = {slot.key for slot in slots}
     bookings = list[SlotBooking]()
     cursor = ""
+    ended = "true" if with_ended else "false"
     while slots and _can_have_bookings(event):
         path = f"/v1/events/{event.id}/slots/bookings"
         page = await visitor.api.read(

@@ -97,6 +97,8 @@ class ChangeEvent:
     rescheduling: Rescheduling | UnsetType = UNSET
     keep_sold_vat: bool | UnsetType = UNSET
     """Whether new VAT rates apply only to later sales."""
+    slot_note: str | UnsetType = UNSET
+    """What the organizer tells the people whose time slots this change cancels."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -372,8 +374,6 @@ class Cancel:
     """The buyer returns the ticket at the box office, which costs the same as cancelling it online."""
     together: tuple[int, ...] | UnsetType = UNSET
     """Further tickets that are cancelled with `seat`: all of them, or none."""
-    note: str | UnsetType = UNSET
-    """What the organizer tells the holders of a cancelled time slot."""
 
 
 @dataclass(frozen=True, slots=True)

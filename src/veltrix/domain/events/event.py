@@ -32,7 +32,7 @@ from veltrix.domain.events.days import DayRefund as DayRefund
 from veltrix.domain.events.days import admission_windows
 from veltrix.domain.events.local_times import end_ms, instant_ms
 from veltrix.domain.events.programme import ProgrammeItem as ProgrammeItem
-from veltrix.domain.events.programme import SlotRow
+from veltrix.domain.events.programme import SlotNote, SlotRow
 from veltrix.domain.events.questions import Form as Form
 from veltrix.domain.events.questions import Question as Question
 from veltrix.domain.events.questions import QuestionKind as QuestionKind
@@ -696,6 +696,8 @@ class Moves:
     """The event's end before it was extended to cover later slots. Existing door helper links refer to it."""
     shift_minutes: int = field(default=0, metadata=ADDED_LATER)
     """The sum of all reschedulings in wall-clock time, which scheduled messages follow."""
+    unextended: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
+    """The organizer's own times of the days, or of the event (with an empty key), that slots extend."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -734,6 +736,7 @@ class Event:
     """The last announced change of the time, of the place and of each day, the oldest first."""
     moves: Moves = field(default=Moves(), metadata=ADDED_LATER)
     vat: VatHistory = field(default=VatHistory(), metadata=ADDED_LATER)
+    slot_notes: tuple[SlotNote, ...] = field(default=(), metadata=ADDED_LATER)
 
     def public_view(self) -> Event:
         """Return the event without the details reserved for invitees.

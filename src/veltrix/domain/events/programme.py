@@ -58,6 +58,14 @@ class SlotRow:
 
 
 @dataclass(frozen=True, slots=True)
+class SlotNote:
+    """What the organizer wrote when cancelling the slots with these keys."""
+
+    slots: tuple[str, ...]
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
 class ProgrammeItem:
     """An item of an event's programme (agenda), at a local `time` such as `09:30`.
 

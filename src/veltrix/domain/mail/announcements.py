@@ -37,7 +37,7 @@ def announced_changes(
     if event.status is EventStatus.DRAFT or spec.sells_passes:
         return event.changes
     old_spec = event.spec
-    redacted_note = _without_join_url(note or "", event.spec, spec)
+    redacted_note = without_join_url(note or "", event.spec, spec)
     new_changes = {
         (aspect, day): Change(
             aspect,
@@ -57,7 +57,7 @@ def announced_changes(
     earlier_changes = [
         replace(
             change,
-            note=_without_join_url(change.note, spec) if new_changes or note is UNSET else redacted_note,
+            note=without_join_url(change.note, spec) if new_changes or note is UNSET else redacted_note,
         )
         for change in event.changes
         if (change.aspect, change.day) not in new_changes and (change.day is None or spec.day(change.day))
@@ -152,7 +152,7 @@ def _times(period: Day | EventSpec) -> tuple[str, str]:
     return period.starts_local, period.ends_local
 
 
-def _without_join_url(note: str, *specs: EventSpec) -> str:
+def without_join_url(note: str, *specs: EventSpec) -> str:
     """Redact the join URL from a note, because people without a ticket can read it."""
     for spec in specs:
         note = " ".join("…" if reveals_join_url(word, spec) else word for word in note.split(" "))

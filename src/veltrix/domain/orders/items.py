@@ -6,7 +6,7 @@ donation. Four of them are places, and three are priced units. `registration.py`
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -206,6 +206,16 @@ class Ticket:
     def overdue_since_ms(self) -> int | None:
         """The missed deadline of an add-on that is held for a grace period."""
         return self.addon.missed_ms or None if self.addon and self.held_until_ms else None
+
+
+def leading_numbers(items: Sequence[Ticket]) -> list[int]:
+    """Return the numbers that stand for these items: a ticket includes its group and its add-ons."""
+    numbers = {item.number for item in items}
+    return [
+        item.number
+        for item in items
+        if not item.part_of and not (item.addon and item.addon.ticket in numbers)
+    ]
 
 
 class OrderItems:

@@ -32,6 +32,7 @@ from veltrix.domain.money.fees import (
 from veltrix.domain.money.paid_elsewhere import retain_fees_elsewhere
 from veltrix.domain.money.refunds import ticket_refund_minor
 from veltrix.domain.money.returns import ReturnedBy, ReturnVerdict, judge_return
+from veltrix.domain.orders.items import leading_numbers
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.passes import is_late_cancellation
@@ -94,14 +95,9 @@ def cancel(context: Context, body: Cancel) -> StepResult:
             after.entry = after.entry and replace(after.entry, listed=False)
     kind = FactKind.REGISTRATION_CANCELLED if ends_order else FactKind.REGISTRATION_SEAT_CANCELLED
     fact = context.fact(kind, after, seat=None if ends_order else verdict.items[0].number, reason=reason)
-    fact.note = body.note or None
     result = accepted(fact, *confirm_if_paid(context, after, reason))
     if (body.seat is None or body.together) and not ends_order and context.has(Fix.UNIFORM_RETURNS):
-        further = [
-            item.number
-            for item in verdict.items[1:]
-            if not item.part_of and not (item.addon and item.addon.ticket in verdict.numbers)
-        ]
+        further = [number for number in leading_numbers(verdict.items) if number != fact.seat]
         if further and context.has(Fix.ONE_NOTICE):
             fact.together = (verdict.items[0].number, *further)
         result.then = partial(announce_further_items, context, fact, further)

@@ -41,7 +41,7 @@ from veltrix.domain.facts import (
     FactKind,
 )
 from veltrix.domain.identifiers import EVENT, entity_id
-from veltrix.domain.mail.announcements import announced_changes, previous_times
+from veltrix.domain.mail.announcements import announced_changes, previous_times, without_join_url
 from veltrix.domain.money.refund_offers import with_full_refund, with_offer_until_start
 from veltrix.domain.money.refunds import with_refund_cutoff
 from veltrix.domain.money.vat import history_after
@@ -56,7 +56,14 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.slots.cancelled_days import with_lifted_day_limits
-from veltrix.domain.slots.spanning import extended_to_last_slot, with_earlier_start
+from veltrix.domain.slots.notes import notes_after
+from veltrix.domain.slots.spanning import (
+    chosen_periods,
+    extended_to_last_slot,
+    periods_of,
+    shortened_to_slots,
+    with_earlier_start,
+)
 from veltrix.domain.slots.timetable import moved_rows
 from veltrix.domain.validation.event import (
     Fault,
@@ -108,13 +115,8 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         spec = replace(spec, full_refund=replace(spec.full_refund, before_ms=context.now_ms))
     spec = _with_day_limits(context, _with_draw_protocol(context, spec, event.spec.draw))
     if context.has(Fix.WITHDRAWN_CATEGORIES):
-        spec = replace(
-            spec,
-            categories=tuple(
-                replace(ticket_type, withdrawn=_is_withdrawn(context, ticket_type))
-                for ticket_type in spec.categories
-            ),
-        )
+        ticket_types = (replace(kind, withdrawn=_is_withdrawn(context, kind)) for kind in spec.categories)
+        spec = replace(spec, categories=tuple(ticket_types))
     changed_fields = _changed_fields(event.spec, spec)
     revives_ended_event = body.rescheduling and _has_just_ended(context)
     if not revives_ended_event and (refusal := finished_refusal(event)):
@@ -126,6 +128,9 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     else:
         after = _with_announced_spec(context, spec, body.note, silent=bool(body.silent))
+        after = replace(
+            after, slot_notes=notes_after(event, spec, without_join_url(body.slot_note or "", spec))
+        )
         if context.has(Fix.RESCHEDULING) and after.spec == event.spec != spec:
             # The request differs from the stored settings, but the result does not: it asked only for an
             # earlier end, and the event was extended to its last time slot again.
@@ -267,15 +272,30 @@ def _with_announced_spec(
     history = event.moves
     if context.has(Fix.RESCHEDULING):
         history = replace(history, previous=previous_times(event, spec))
-        if not spec.series or context.has(Fix.OCCURRENCE_SPANS_SLOTS):
-            spec = with_earlier_start(event.spec, spec)
-        spec = extended_to_last_slot(spec)
+        spec, unextended = _fitted_to_slots(context, spec)
+        history = replace(history, unextended=unextended)
         announcements = event.changes if spec == event.spec and note is UNSET else announcements
     if context.has(Fix.REFUNDS_STAY_LAPSED) and has_registrations(context):
         postponed_ms = event.spec.postponed_ms if context.has(Fix.TICKET_REFUND_RIGHTS) else None
         spec = with_refund_cutoff(event.spec, spec, context.now_ms, postponed_ms or context.now_ms)
     spec = with_offer_until_start(spec)
     return next_event_version(context, spec=spec, changes=announcements, moves=history)
+
+
+def _fitted_to_slots(context: Context, spec: EventSpec) -> tuple[EventSpec, tuple[Day, ...]]:
+    """Return the settings with times that cover the open slots, and the new `Moves.unextended`."""
+    event = context.event
+    chosen = chosen_periods(event, spec)
+    if not spec.series or context.has(Fix.OCCURRENCE_SPANS_SLOTS):
+        spec = with_earlier_start(event.spec, spec)
+    spec = extended_to_last_slot(spec)
+    if not context.has(Fix.EXTENSION_FOLLOWS_SLOTS):
+        return spec, ()
+    # Shortening a running event could end it at once.
+    if event.moves.unextended and not spec.has_begun(context.now_ms):
+        shorter = shortened_to_slots(spec, chosen)
+        spec = spec if check_spec(shorter) else shorter
+    return spec, tuple(chosen[key] for key, period in periods_of(spec).items() if period != chosen[key])
 
 
 def change_faults(context: Context, spec: EventSpec) -> list[Fault]:

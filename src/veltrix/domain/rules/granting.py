@@ -25,6 +25,7 @@ from veltrix.domain.money.day_refunds import apply_missed_reductions
 from veltrix.domain.money.fees import set_fees
 from veltrix.domain.money.pricing import ticket_types_across_steps
 from veltrix.domain.money.repricing import prorate_waiting_tickets
+from veltrix.domain.orders.items import leading_numbers
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
@@ -137,7 +138,7 @@ def promotions(version: int, event: EventState, now_ms: int, most: int, *, offer
     """
     is_running = event.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
     if is_running and event.lapses.are_possible and (order := event.first_lapsed(now_ms)):
-        return [_leave_waitlist(event, order, now_ms)]
+        return [_leave_waitlist(event, order, now_ms, most if version >= Fix.ONE_NOTICE.since else 1)]
     return waitlist_promotion.promotions(
         event,
         now_ms,
@@ -150,27 +151,27 @@ def promotions(version: int, event: EventState, now_ms: int, most: int, *, offer
     )
 
 
-def _leave_waitlist(event: EventState, order: Registration, now_ms: int) -> Fact:
-    """Cancel a fully lapsed order, or else only its first lapsed ticket, because a fact names one ticket.
+def _leave_waitlist(event: EventState, order: Registration, now_ms: int, most: int) -> Fact:
+    """Cancel a fully lapsed order, or else up to `most` of its items that have lapsed for the same reason.
 
     Donations are cancelled with the last ticket, so that nobody pays without getting a seat.
     """
     lapsed_numbers = {
         number for number, until_ms in event.lapses.waiting_tickets(order).items() if until_ms <= now_ms
     }
-    fact_kind = FactKind.REGISTRATION_CANCELLED
-    ticket_number = None
+    spec, after = event.event.spec, order.following(now_ms)
+    fact = Fact(FactKind.REGISTRATION_CANCELLED, order.event, event.event.organizer, after)
     if any(ticket.number not in lapsed_numbers for ticket in order.tickets()):
-        fact_kind = FactKind.REGISTRATION_SEAT_CANCELLED
-        ticket_number = min(lapsed_numbers)
-        # The members of a group ticket (`part_of`) leave together.
-        lapsed_numbers = {
-            other.number for other in order.seats if ticket_number in (other.number, other.part_of)
-        }
-    after = order.following(now_ms)
-    _cancel_without_fee(after, lapsed_numbers if ticket_number else {ticket.number for ticket in order.seats})
-    reason = called_off_reason(event.event.spec, order, lapsed_numbers) or LAPSED
-    return Fact(fact_kind, order.event, event.event.organizer, after, seat=ticket_number, reason=reason)
+        first = min(lapsed_numbers)
+        fact.kind, fact.seat = FactKind.REGISTRATION_SEAT_CANCELLED, first
+        reasons = {number: called_off_reason(spec, order, {number}) for number in sorted(lapsed_numbers)}
+        alike = [order.item(number) for number, reason in reasons.items() if reason == reasons[first]]
+        if further := [number for number in leading_numbers(alike) if number != first][: most - 1]:
+            fact.together = (first, *further)
+        lapsed_numbers = {item.number for item in order.seats if fact.is_about(item)}
+    _cancel_without_fee(after, lapsed_numbers if fact.seat else order.item_numbers())
+    fact.reason = called_off_reason(spec, order, lapsed_numbers) or LAPSED
+    return fact
 
 
 def seat_winner(context: Context, after: Registration, reason: str) -> Fact:

@@ -28,6 +28,7 @@ from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.bridge.accounts import open_account
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.state import EventState
 
 
 def find_any_registration(context: Context, registration_id: str) -> Registration | StepResult:
@@ -131,16 +132,29 @@ def next_version(context: Context, registration: Registration, **changes: object
     return after
 
 
-def announce_further_items(context: Context, first: Fact, numbers: Sequence[int]) -> StepResult:
-    """Repeat a fact for each further item that its command changed, because a webhook names one item."""
-    order = first.registration and context.event_state.registrations[first.registration.id]
+def further_facts(event: EventState, first: Fact, numbers: Sequence[int], now_ms: int) -> list[Fact]:
+    """Repeat an applied fact for each further item that it changed, because a webhook names one item."""
+    order = first.registration and event.registrations[first.registration.id]
     assert order is not None, "its items were just changed"
     facts = []
     for number in numbers:
-        order = next_version(context, order)
-        facts.append(context.fact(first.kind, order, seat=number, reason=first.reason))
-        facts[-1].together = first.together
-    return StepResult(facts)
+        order = order.following(now_ms)
+        facts.append(
+            Fact(
+                first.kind,
+                first.event,
+                first.organizer,
+                order,
+                seat=number,
+                reason=first.reason,
+                together=first.together,
+            )
+        )
+    return facts
+
+
+def announce_further_items(context: Context, first: Fact, numbers: Sequence[int]) -> StepResult:
+    return StepResult(further_facts(context.event_state, first, numbers, context.now_ms))
 
 
 def store_account_fixes(rules_version: int, after: Registration) -> None:

@@ -15,17 +15,18 @@ from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Account
 from veltrix.domain.accounts.journal import charges_between, entries_between
-from veltrix.domain.facts import SEATS_CHANGED, Fact
+from veltrix.domain.facts import SEATS_CHANGED, SLOT_CANCELLED, Fact
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.refunds import grant_terms
 from veltrix.domain.money.vat import with_corrected_rates
-from veltrix.domain.orders.registration import RegistrationStatus
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import account_of, open_account
 from veltrix.domain.rules.deadlines import limit_holds
 from veltrix.domain.rules.invoices import update_invoice
 from veltrix.domain.rules.lookup import store_account_fixes
 from veltrix.domain.rules.seats.assigning import assign_seats
 from veltrix.domain.rules_versions import Fix
+from veltrix.domain.slots.notes import note_for
 from veltrix.domain.slots.private import record_smallest_groups
 from veltrix.domain.state import EventState
 
@@ -56,6 +57,10 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
         grant_terms(spec, before, after, now_ms)
     if event.exclusive_slots and version >= Fix.PRIVATE_GROUPS.since:
         record_smallest_groups(spec, before, after)
+    if before is not None and fact.reason == SLOT_CANCELLED:
+        fact.note = note_for(event.event, before.places()) or None
+    if after.invitation and version >= Fix.DONOR_FREES_INVITATION.since:
+        _free_donors_invitation(after)
     # `occupancy` exists only for an event with a seating plan.
     if event.occupancy is not None:
         if fact.reason != SEATS_CHANGED:
@@ -78,6 +83,12 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
         # of money.
         fact.charges, fact.entries = charges_between(old, new, today), entries_between(old, new, today)
     update_invoice(version, event, fact, now_ms)
+
+
+def _free_donors_invitation(after: Registration) -> None:
+    """Let an invitee who has returned all tickets, but not the donation, accept again."""
+    if after.is_donation and not any(item.passed_on for item in after.seats):
+        after.invitation, after.donor_invitation = UNSET, after.invitation
 
 
 @lru_cache(maxsize=64)

@@ -1,4 +1,4 @@
-"""Adjusts an event when the organizer adds time slots: the event's times grow to cover the slots, and
+"""Adjusts an event when the organizer changes time slots: the event's times cover the open slots, and
 existing slots keep their numbers.
 
 A row is a programme item's slots, such as tours at 10:00, 10:30 and 11:00. `spec` holds the
@@ -7,13 +7,14 @@ event's new settings, and `before` its previous settings.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 from itertools import count, pairwise
 
-from veltrix.domain.events.event import Day, EventSpec
+from veltrix.domain.events.event import Day, Event, EventSpec
 from veltrix.domain.events.local_times import end_ms, local_time
 from veltrix.domain.events.programme import ProgrammeItem
-from veltrix.domain.slots.timetable import Slot, item_slots
+from veltrix.domain.slots.timetable import Slot, item_slots, item_start
 
 _MINUTE_MS = 60_000
 
@@ -82,6 +83,31 @@ def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
     )
     has_earlier_slot = spec.starts_local == before.starts_local and _earliest_ms(spec) < old_earliest_ms
     return extended_to_first_slot(spec) if has_earlier_slot else spec
+
+
+def periods_of(spec: EventSpec) -> dict[str, Day]:
+    """Return the times of each day by its key, or those of an event without days by an empty key."""
+    days = {day.key: Day(day.key, day.starts_local, day.ends_local) for day in spec.days}
+    return days or {"": Day("", spec.starts_local, spec.ends_local)}
+
+
+def chosen_periods(event: Event, spec: EventSpec) -> dict[str, Day]:
+    """Like `periods_of`, but without the extensions by slots. Times that `spec` changes count as chosen."""
+    old, new = periods_of(event.spec), periods_of(spec)
+    return new | {day.key: day for day in event.moves.unextended if old.get(day.key) == new.get(day.key)}
+
+
+def shortened_to_slots(spec: EventSpec, chosen: Mapping[str, Day]) -> EventSpec:
+    """Take back as much of the extensions as the open slots allow."""
+    if spec.days:
+        days = (replace(day, ends_local=chosen[day.key].ends_local) for day in spec.days)
+        return extended_to_last_slot(spec.with_days(days))
+    slot_starts = (local_time(slot.planned_start_ms, spec.time_zone) for slot in outer_slots(spec, day=None))
+    later = replace(spec, starts_local=max(spec.starts_local, min([chosen[""].starts_local, *slot_starts])))
+    # After a later start, an item in the early morning could count as one of the following night.
+    if all(item_start(later, item) == item_start(spec, item) for item in spec.programme):
+        spec = later
+    return extended_to_last_slot(replace(spec, ends_local=chosen[""].ends_local))
 
 
 def _earliest_ms(spec: EventSpec) -> int:

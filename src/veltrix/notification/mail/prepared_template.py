@@ -148,6 +148,7 @@ class Variant(NamedTuple):
     slot_note: str = ""
     """The organizer's note on that cancellation."""
     books_again: bool = False
+    """Whether the mail leads to booking another time."""
     changes_several: bool = False
     """Whether several tickets were cancelled or moved."""
     needs_slot: bool = False

@@ -166,12 +166,13 @@ class SlotOperations:
                 raise invalid_body(FieldFault(f"/slots/{index}", "not_a_slot", {"given": key}))
         note = sanitize_line(" ".join((body.note or "").split())) or UNSET
         cached_event = await self._event_cache.find(event.id)
-        if note and not await self._system_commands.can_decide(cached_event, Cancel("", note=note)):
+        change = ChangeEvent(event.spec, event.version, slot_note=note)
+        if note and not await self._system_commands.can_decide(cached_event, change):
             raise Problem("upgrade_in_progress")
         await self.start_cancellation_job(
             request, event, SlotCancellationParams(body.slots, day=None, note=note), request.recorded_key
         )
-        await self._close(event.id, body.slots)
+        await self._close(event.id, body.slots, note)
         return await self.current(event)
 
     async def current(self, event: Event) -> SlotList:
@@ -196,7 +197,7 @@ class SlotOperations:
             raise Problem("unknown_event")
         return view
 
-    async def _close(self, event_id: str, keys: Collection[str]) -> bool:
+    async def _close(self, event_id: str, keys: Collection[str], note: str | UnsetType) -> bool:
         """Take the slots off sale. Returns False if the event was changed concurrently."""
         event = (await self._view(event_id)).event
         spec = replace(
@@ -205,7 +206,9 @@ class SlotOperations:
         if spec == event.spec or finished_refusal(event):
             return True
         cached_event = await self._event_cache.find(event_id)
-        return await self._system_commands.submit_one(cached_event, ChangeEvent(spec, event.version))
+        return await self._system_commands.submit_one(
+            cached_event, ChangeEvent(spec, event.version, slot_note=note)
+        )
 
     async def step(self, context: JobContext[SlotCancellationParams, SlotCancellationProgress]) -> NextStep:
         """Close the slots in the first step, and cancel one page of bookings in each later step."""
@@ -217,7 +220,7 @@ class SlotOperations:
             is_day_pending = params.day is not None and not await submit(
                 cached_event, params.day, context.id, "day"
             )
-            if is_day_pending or not await self._close(context.event, params.slots):
+            if is_day_pending or not await self._close(context.event, params.slots, params.note):
                 raise Problem("unavailable")
             progress.closed = True
             return Step.CONTINUE
@@ -229,10 +232,7 @@ class SlotOperations:
             return Step.DONE
         at_once = await self._system_commands.can_decide(cached_event, Cancel("", together=(1,)))
         cancellations = [
-            (
-                registration,
-                replace(command, note=params.note) if at_once else replace(command, together=UNSET),
-            )
+            (registration, command if at_once else replace(command, together=UNSET))
             for registration in page
             if (command := _next_cancel_command(event.spec, registration))
         ]

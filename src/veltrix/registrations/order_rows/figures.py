@@ -69,7 +69,7 @@ def order_row(event: Event, registration: Registration, seq: int = 0) -> OrderRo
         if event.status is EventStatus.CANCELLED and figures["money/returnable"] > settled_minor:
             labels |= Label.MONEY_KEPT
     counted = {name: amount for name, amount in figures.items() if amount} | label_figures(labels)
-    person = registration.person if status in ACTIVE else ""
+    person = registration.person if status in ACTIVE and not registration.is_donation else ""
     invoices = {
         (order_of_invoice(registration, invoice), invoice.date) for invoice in registration.invoices or ()
     }

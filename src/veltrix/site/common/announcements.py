@@ -1,4 +1,4 @@
-"""The announcements at the top of guests' pages: a new time or place, and pinned messages."""
+"""The announcements at the top of guests' pages: a new time or place, cancelled slots and pinned messages."""
 
 from __future__ import annotations
 
@@ -11,11 +11,13 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import Change, Event
 from veltrix.domain.languages import best_tag
 from veltrix.domain.mail.announcements import ScheduleMove, schedule_moves
-from veltrix.domain.orders.registration import ACTIVE
+from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
 from veltrix.domain.rules.events import has_passed
-from veltrix.domain.slots.schedule import party_schedule
+from veltrix.domain.slots.notes import note_for
+from veltrix.domain.slots.schedule import closed_slots, party_schedule
 from veltrix.formatting.event_changes import change_text
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.slot_labels import slots_label
 from veltrix.messaging.message_schemas import message_drafts
 from veltrix.messaging.pinned_messages import PinnedMessages
 from veltrix.observability.logging import get_logger
@@ -23,6 +25,7 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.notification.previews import Previews
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.event_summary import event_venue
+from veltrix.texts import texts
 from veltrix.web.links import Links
 
 _log = get_logger("registration")
@@ -35,7 +38,7 @@ class Announcement(NamedTuple):
     body: str
     """The organizer's note about a change, or the HTML of a pinned message."""
     instead: str = ""
-    """A text that names the previous time or place."""
+    """A text that names the previous time or place, or the cancelled slots."""
     map: str = ""
     """The map URL of the new venue, if the venue changed."""
 
@@ -65,6 +68,23 @@ def _announce_changes(
     return [Announcement(text.headline, text.note, text.instead, map_url)] if text.headline else []
 
 
+def _announce_cancelled_slots(access: RegistrationAccess, fmt: Formatter) -> list[Announcement]:
+    event, order = access.cached_event.event, access.registration
+    closed = closed_slots(event.spec, order)
+    items = order.with_addons(access.seat) if access.seat else order.places(with_ended=True)
+    # A ticket that has a fee, or that went to another person or date, had left its slot before.
+    lost = [
+        item
+        for item in items
+        if item.slot in closed and not (item.kept_minor or item.passed_on or item.rebooked)
+    ]
+    if not lost or order.status is RegistrationStatus.EXPIRED:
+        return []
+    headline = texts(fmt.language, "mails")["shared"]["slot_cancelled"]
+    label = slots_label(event.spec, (item.slot for item in lost if item.slot), fmt)
+    return [Announcement(headline, note_for(event, lost), label)]
+
+
 class HolderAnnouncements:
     def __init__(self, links: Links, pins: PinnedMessages, previews: Previews) -> None:
         self._links = links
@@ -76,10 +96,10 @@ class HolderAnnouncements:
         event = access.cached_event.event
         registration = access.registration
         changes = [change for change in event.changes if change.at_ms >= registration.decided_ms]
-        announcements = []
+        announcements = _announce_cancelled_slots(access, fmt) if event.spec.programme else []
         if changes and registration.status in ACTIVE:
             schedule = party_schedule(event.spec, registration, [access.seat] if access.seat else ())
-            announcements = _announce_changes(
+            announcements += _announce_changes(
                 changes, event, fmt, schedule_moves(event, schedule, changes[0].version)
             )
         try:

@@ -453,7 +453,7 @@ class EventPages:
                 if await self._ports.queries.decision(envelope.id) is not None:
                     values["key"] = next_idempotency_key(values["key"])
                 continue
-            if await self._must_confirm(request, values, envelope, changed=changed):
+            if await self._must_confirm(request, values, event, envelope, changed=changed):
                 return None
             try:
                 outcome = await request.retry_policy.retry(
@@ -484,7 +484,7 @@ class EventPages:
         donates = isinstance(envelope.body, Register) and event.spec.are_donations(envelope.body.categories)
         query = "&entry=1" if awaits_draw(event) and not donates else ""
         response = self._pages.redirect(request, f"/d/{receipt}", query)
-        if isinstance(envelope.body, Register):
+        if isinstance(envelope.body, Register) and not donates:
             now_ms = self._ports.clock.now_ms()
             secure = self._settings.current.base_url.startswith("https:")
             cookie = self._recent_cookie.set_cookie_header(
@@ -494,13 +494,13 @@ class EventPages:
         return response
 
     async def _must_confirm(
-        self, request: HttpRequest, values: dict[str, str], envelope: Envelope, *, changed: bool
+        self, request: HttpRequest, values: dict[str, str], event: Event, envelope: Envelope, *, changed: bool
     ) -> bool:
         """Return whether the buyer must confirm a duplicate order or changed terms.
 
         A retry needs no confirmation.
         """
-        earlier_ms = await self._registered_before(request, values, envelope)
+        earlier_ms = await self._registered_before(request, values, event, envelope)
         if earlier_ms is not None and await self._ports.queries.decision(envelope.id) is None:
             values["registered"] = str(earlier_ms)
             return True
@@ -512,14 +512,15 @@ class EventPages:
         return prior is not None and prior[0].fingerprint == envelope.fingerprint
 
     async def _registered_before(
-        self, request: HttpRequest, values: dict[str, str], envelope: Envelope
+        self, request: HttpRequest, values: dict[str, str], event: Event, envelope: Envelope
     ) -> int | None:
         """When this browser recently registered the same address; None if it did not, or if the visitor
-        confirmed the repetition."""
+        confirmed the repetition or only donates."""
         if (
             values.get("again")
             or has_ended_unpaid(await self._reservations.browser_order(request, envelope.event))
             or not isinstance(envelope.body, Register)
+            or event.spec.are_donations(envelope.body.categories)
         ):
             return None
         now_ms = self._ports.clock.now_ms()

@@ -56,11 +56,12 @@ class CheckoutRedirect:
         response = await self._start_payment(request, access)
         secure = self._settings.current.base_url.startswith("https:")
         # This cookie lets the event page warn before the same person registers twice.
-        response.headers.append(
-            self._recent_cookie.set_cookie_header(
-                request.headers, order.event, order.person, order.decided_ms, secure=secure
+        if not order.is_donation:
+            response.headers.append(
+                self._recent_cookie.set_cookie_header(
+                    request.headers, order.event, order.person, order.decided_ms, secure=secure
+                )
             )
-        )
         # This cookie lets a buyer who comes back without paying replace the order.
         response.headers.append(self._reservations.set_cookie_header(order, secure=secure))
         return response

@@ -446,7 +446,7 @@ class RegistrationPages:
         if not query.keys() & {"all", "done"} and should_show_tickets_first(access, self._clock.now_ms()):
             return self._pages.redirect(request, f"/r/{access.link}/tickets")
         response = await self._renderer.page(request, access, self._confirmation_message(request, access))
-        if query.get("done") == "register" and access.seat is None:
+        if query.get("done") == "register" and access.seat is None and not registration.is_donation:
             # The event's page then asks before the same address is registered again.
             response.headers.append(
                 self._recent_cookie.set_cookie_header(

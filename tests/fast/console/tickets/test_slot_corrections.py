@@ -1,11 +1,14 @@
 """Doubtful slot times need a confirmation, and published times can be corrected."""
 
+from random import Random
+
 import pytest
 
 from tests.support.console.browsing import running_console, submit_without_confirming
 from tests.support.console.forms import form_of
 from tests.support.groups import GALA, TICKET
 from tests.support.rescheduling import EventClient, open_event_client, settle
+from tests.support.site.ticket_form import words
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
@@ -43,7 +46,8 @@ async def test_doubtful_slots_are_listed_before_they_are_saved(fields, remark, c
         assert not member.confirmation
 
 
-async def test_overlapping_rooms_of_a_new_event_need_a_confirmation():
+@pytest.mark.parametrize("times", ["14:00, 15:00", "9-5", "1-3pm"])
+async def test_overlapping_and_nightly_slots_of_a_new_event_need_a_confirmation(times):
     async with running_console() as (_, _, sign_in):
         member = await sign_in()
         fields = form_of(await member.open("/console/events/new?kind=appointments"))
@@ -54,7 +58,7 @@ async def test_overlapping_rooms_of_a_new_event_need_a_confirmation():
             "capacity": "6",
             "exclusive": "1",
         }
-        await member.send(fields | room | {"times": "14:00, 15:00", "minutes": "90"})
+        await member.send(fields | room | {"times": times, "minutes": "90"})
         assert "Are these times right?" in member.confirmation and "/events/evt_" in member.page.url.path
 
 
@@ -83,12 +87,54 @@ async def test_a_correction_cancels_and_hides_the_surplus_slots(typed, corrected
         page = await save(member, event, "rows/lab/edit", times=corrected, day="1")
         assert await open_slots(event) == expected and "Cancelled" not in page
         saved = await event.call("GET")
+        assert saved["ends_at"] == DAY["ends_at"]
         await save(member, event, "rows/lab/edit")
         assert await event.call("GET") == saved
         copy_form = form_of(await member.open(f"{event.console}/copy"))
         await member.send(copy_form | {"starts_at": "2031-11-04T09:00"})
         copy = EventClient(platform, member.page.url.path.rpartition("/")[2])
         assert list(await open_slots(copy)) == list(expected)
+
+
+async def test_an_event_covers_its_open_slots_and_the_times_that_the_organizer_chose():
+    async with running_console() as (platform, _, sign_in):
+        member, event = (
+            await sign_in(),
+            await open_event_client(platform, DAY, categories=DAY["categories"][:1]),
+        )
+
+        async def hours_after(page, **fields):
+            await save(member, event, page, **fields)
+            saved = await event.call("GET")
+            return saved["starts_at"][11:], saved["ends_at"][11:]
+
+        assert await hours_after("new", **ROOM, times="6-22") == ("06:00", "22:00")
+        assert await hours_after("rows/lab/edit", times="7-21") == ("07:00", "21:00")
+        assert await hours_after("rows/lab/edit", times="10-20") == ("09:00", "20:00")
+        assert (await event.call("GET"))["pools"][0]["capacity"] == 10 * 6
+        await event.call("PATCH", ends_at="2031-10-04T23:00")
+        assert await hours_after("rows/lab/edit", times="10-12") == ("09:00", "23:00")
+
+
+async def test_any_correction_opens_exactly_the_typed_times_and_keeps_the_booking(full):
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
+        for seed in range(40 if full else 4):
+            random, event = Random(seed), await open_event_client(platform, DAY, slug=f"day-{seed}")
+            await save(member, event, "new", **ROOM, times="10-14")
+            await event.order("Ada", [TICKET | {"slot": f"lab/{random.randint(1, 4)}"}])
+            for _ in range(5):
+                before = await open_slots(event)
+                hours = sorted(random.sample(range(7, 21), random.randint(1, 6)))
+                times = ", ".join(map(str, hours))
+                page = await save(member, event, "rows/lab/edit", times=times, minutes="60")
+                after = await open_slots(event)
+                assert sum(after.values()) == 1
+                if "ancel that slot first" in page:
+                    assert after == before and len(hours) < len(before), (seed, hours)
+                else:
+                    assert list(after) == [f"04T{hour:02}:00" for hour in hours], f"{seed}: {words(page)}"
+                    assert (await event.call("GET"))["ends_at"][11:13] == str(max(18, hours[-1] + 1))
 
 
 async def test_a_booked_slot_is_cancelled_with_a_note_stays_visible_and_can_be_reopened():
