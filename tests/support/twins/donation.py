@@ -1,7 +1,8 @@
 """The donation twin: the second installation has a donation in each order, and people who only donate.
 
-Both events offer the donation, and ask questions. Amounts, and the lines that name a donation or a donor, are
-removed from all outputs, so that the other lines stay aligned.
+Both events offer the donation, and ask questions. The lines that name a donation or a donor are removed from
+all outputs, so that the other lines stay aligned. Fees and VAT must be equal. Other amounts count modulo
+half a donation, which is the smallest part that refund terms keep, so the tickets' money counts to the cent.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ import lxml.html
 from tests.support.money_stories import admission_steps, gala_steps, money_steps, ticket_steps, venue_steps
 from tests.support.money_stories.player import Player, Setup
 from tests.support.money_stories.snapshot import Json
-from tests.support.money_stories.steps import Action
+from tests.support.money_stories.steps import Action, Chooser
 from tests.support.money_stories.transport import Response, Transport
 from tests.support.money_stories.world import Person
 from tests.support.released.stored import ExpectedChange
@@ -31,9 +32,12 @@ _STEPS = (
     *(money_steps.pay_online, money_steps.wait, admission_steps.answer_application),
     *(admission_steps.await_draw, admission_steps.add_seats, admission_steps.release_overdue),
     *(venue_steps.change_seat, venue_steps.change_entry_time, venue_steps.book_tour),
-    venue_steps.order_with_limited_code,
+    *(venue_steps.order_with_limited_code, ticket_steps.change_ticket, money_steps.decide),
+    *(money_steps.refund_percent, money_steps.end_month),
 )
 """The other steps choose by amounts, or can turn a guest's order into a donor's."""
+_HALF_DONATION_MINOR = 1201  # a prime, unlike any ticket's price
+_PRICE = {"amount_minor": 2 * _HALF_DONATION_MINOR}
 _QUESTIONS = [
     {"key": "diet", "label": "Diet", "kind": "choice", "choices": {"vegan": "Vegan"}, "scope": "seat"},
     {"key": "phone", "label": "Emergency phone", "kind": "text"},
@@ -45,15 +49,28 @@ _DONATION = re.compile(r"\bgift\b|donation|donor|/r/\w+/cancel\b", re.IGNORECASE
 _LINES = "//li | //tr | //option | //label | //p | //a | //input | //button"
 _AMOUNT = re.compile(r"[€−-]+[\d,.]*\d\.\d\d|(€|EUR)[\d,.]*\d|\b\d+\.\d\d\b")
 _IN_A_LIST = re.compile(r"\bgift[,;· ]+(?=\d+\s×|std|kid|vip|family)")
-_FRAME = re.compile(r"AMOUNT|<(td|path) .*")
+_FRAME = re.compile(r"AMOUNT\(0\)|<(td|path) .*")
 """What remains of a removed line in a mail, and the drawings of ticket codes."""
 _TICKET_NUMBER = re.compile(
     r"(seat[=-]|add=|(?:seat|add|s\d+\.key) value=|ticket[s/-]+|(?:with|spot)\.|/cancel)\d+"
     r"|(T1)\w{3}(?: \w{5}){4}|(name=(?:key|seen\w*) value=).*|\b\d+(?=\.(?:name|email|answer))"
 )
-_AMOUNT_FIELD = re.compile(r".*_minor|total|paid|due|Price in total|Paid|Still owed")
+_AMOUNT_FIELD = re.compile(r"(?!fee_|tax_).*_minor|total|paid|due|Price in total|Paid|Still owed")
 _TICKET_NUMBER_FIELDS = ("number", "seat", "addon_to", "part_of", "group")
 """A donation has a ticket number, so the numbers of later tickets are ids that differ."""
+
+
+async def cancel(player: Player, choose: Chooser):
+    """End an item while a ticket stays, or let the buyer cancel the order with its donation."""
+    actors = (*player.holder_actors(), *player.organizer_actors())
+    actor = choose(actor for actor in actors if actor.registration.tickets)
+    order = actor.registration
+    tickets = [ticket for ticket in order.tickets if "part_of" not in ticket]
+    items = tickets[1:] + [item for item in order.active_items if "addon_to" in item]
+    options = {item["category"]: {"seat": item["number"]} for item in items}
+    name = choose([*options, "order"] if actor.person else options)
+    player.narrate(f"{actor} cancels the {name}.")
+    await player.attempt(actor.person, f"{actor.path}/cancel", options.get(name, {}))
 
 
 class _Guests(Player):
@@ -67,7 +84,10 @@ class _Guests(Player):
 
     async def request(self, person: Person | None, method: str, path: str, body: Any = None) -> Response:
         if method == "POST" and path == "/v1/events":
-            body = body | {"form": {"questions": _QUESTIONS}}
+            kinds = [
+                kind | {"price": _PRICE} if kind["key"] == "gift" else kind for kind in body["categories"]
+            ]
+            body = body | {"form": {"questions": _QUESTIONS}, "categories": kinds}
         elif method == "POST" and path == "/v1/bookings":
             body = body | {"dates": [self._order(date) for date in body["dates"]]}
         elif method == "POST" and path.endswith("/registrations"):
@@ -130,16 +150,23 @@ def _without_lines(value: Any, hidden: re.Pattern[str]) -> Any:
     return _IN_A_LIST.sub("", value) if isinstance(value, str) else value
 
 
+def _remainder(amount: str, unit_minor: int = 100) -> str:
+    amount_minor = round(float(re.sub(r"[^\d.]", "", amount)) * unit_minor)
+    return f"AMOUNT({amount_minor % _HALF_DONATION_MINOR})"
+
+
 def _masked(value: Any, field: str = "") -> Any:
-    if _AMOUNT_FIELD.fullmatch(field) or field in _TICKET_NUMBER_FIELDS:
+    if field in _TICKET_NUMBER_FIELDS:
         return None
+    if _AMOUNT_FIELD.fullmatch(field) and re.fullmatch(r"-?[\d.]+", str(value)):
+        return _remainder(str(value), 1 if field.endswith("_minor") else 100)
     match value:
         case dict():
             return {_masked(name): _masked(inner, name) for name, inner in value.items()}
         case list():
             return [item for item in map(_masked, value) if not _FRAME.fullmatch(str(item))]
         case str():
-            return _TICKET_NUMBER.sub(r"\1\2\3N", _AMOUNT.sub("AMOUNT", value))
+            return _TICKET_NUMBER.sub(r"\1\2\3N", _AMOUNT.sub(lambda match: _remainder(match[0]), value))
     return value
 
 
@@ -151,8 +178,10 @@ class WithoutDonations(Installation):
         self.outputs = _FilteredOutputs()
         self._client = self._connect()
 
-    def plays(self, action: Action) -> bool:
-        return action in _STEPS
+    def step_for(self, action: Action) -> Action | None:
+        if action in (ticket_steps.cancel, gala_steps.cancel_order):
+            return cancel
+        return action if action in _STEPS else None
 
     async def after_story(self, player: Player) -> None:
         """Invite somebody, let the donors come, and write to everybody who attends."""
@@ -186,10 +215,7 @@ class WithDonations(WithoutDonations):
             path, key = f"{event_path}/registrations", f"donor-{len(orders):032}"
             response = await self._client.post(path, json=body, headers={"idempotency-key": key})
             assert response.is_success, response.text
-            order, payment = (
-                response.json()["registration"]["id"],
-                {"amount_minor": 2500, "source": "at_door"},
-            )
+            order, payment = response.json()["registration"]["id"], _PRICE | {"source": "at_door"}
             await self.remote.api(self.organizer, "POST", f"/v1/registrations/{order}/payments", payment)
             orders.append(order.removeprefix("reg_"))
         del self.outputs[recorded:]

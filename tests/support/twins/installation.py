@@ -86,9 +86,9 @@ class Installation:
     async def after_set_up(self, player: Player) -> None:
         """Act before the story's first step."""
 
-    def plays(self, action: Action) -> bool:
-        """Whether the story may have this kind of step."""
-        return True
+    def step_for(self, action: Action) -> Action | None:
+        """Return the step to play for one of the story, under the same name, or None to leave it out."""
+        return action
 
     async def after_request(self) -> None:
         """Act after each response."""

@@ -71,8 +71,8 @@ async def _play(installation: Installation, seed: int, steps: Sequence[Step] | N
     await player.set_up()
     await installation.after_set_up(player)
     violations = []
-    for action, choose in _random_steps(story) if steps is None else _replayed(steps):
-        if not installation.plays(action):
+    for drawn, choose in _random_steps(story) if steps is None else _replayed(steps):
+        if not (action := installation.step_for(drawn)):
             continue
         await installation.before_step(player, len(story.steps) + 1)
         number, recorded = len(story.steps) + 1, len(installation.outputs)
