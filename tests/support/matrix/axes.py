@@ -122,6 +122,7 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
         "day ticket": _DAY_TICKET,
         "day ticket in a mixed party": _DAY_TICKET | Sale(mixed_party=True),
         "entry time": Sale(event={"programme": [_slots("entry", TESTED_TYPE)]}, seat={"slot": "entry/2"}),
+        "private slot": private_slot(smallest_group=2),
         "appointment": _APPOINTMENT,
         "donation": Sale(event={"categories": [ticket_type_body(DONATION, 3000, admits=0, pools=[])]}),
     },
@@ -171,9 +172,7 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
     },
 )
 """The features of one group are alternatives, so a combination takes at most one of them."""
-FEATURES = {name: sale for group in FEATURE_GROUPS for name, sale in group.items()} | {
-    "private slot": private_slot(smallest_group=2)
-}
+FEATURES = {name: sale for group in FEATURE_GROUPS for name, sale in group.items()}
 
 WAY_SETTINGS: dict[Way, Sale] = {
     **dict.fromkeys(APPROVALS, Sale(event={"needs_approval": True})),

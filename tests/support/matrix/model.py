@@ -98,8 +98,11 @@ class Model:
         if self._cell.way is Way.TICKET_TRANSFER and tickets[0].item["category"] == DONATION:
             return Outcome(tuple(tickets), total, None)  # only its giver takes back a donation
         rows = (item["slots"] for item in self._sale.event.get("programme", ()))
+        staying = sum(
+            self._sale.categories[ticket.item["category"]].get("admits", 1) for ticket in tickets[1:]
+        )
         if self._cell.way is not Way.BOX_OFFICE and any(
-            row.get("min_people", 0) >= len(tickets) for row in rows
+            0 < staying < row.get("min_people", 0) for row in rows
         ):
             return Outcome(tuple(tickets), total, None)  # only staff shrink the smallest group
         # Cancelling the first ticket may cost the others their discount, which reduces the refund.
