@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.terms import FullRefund, QuantityDiscount
 from veltrix.domain.money.refunds import usable_terms
 from veltrix.domain.money.returns import full_refund_for
-from veltrix.domain.orders.registration import PromisedRefund, Registration
+from veltrix.domain.orders.registration import PromisedRefund, Registration, Ticket
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.formatting.formats import format_percent
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.texts import texts
 
 _FULL_PERCENT = 100
@@ -36,27 +38,53 @@ def refund_terms(promised: Sequence[PromisedRefund], now_ms: int, zone: str, lan
     return " ".join(steps or [page_texts["refunds_over"]]) if promised else ""
 
 
-def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, language: str) -> str:
-    """Describe the refund terms of one registration.
+def refund_terms_for(
+    spec: EventSpec, registration: Registration, now_ms: int, language: str, ticket: int | None = None
+) -> str:
+    """Describe the refund terms of one registration, or of one of its tickets with the add-ons.
 
     If a change of time or venue entitles the buyer to a full refund, that offer comes first, followed by the
     regular refund deadlines that end after it.
     """
-    promised = usable_terms(spec, registration) if registration.payment else ()
-    zone = spec.time_zone
+    fmt = Formatter(language, now_ms, read_later=True)
     offer = full_refund_for(spec, registration, now_ms)
+    regular_text = _regular_terms(spec, registration, ticket, offer.until_ms if offer else 0, fmt)
     if offer is None:
-        return refund_terms(promised, now_ms, zone, language)
+        return regular_text
     account = account_of(spec, registration)
     # Payers are identified by order id, and `account.order` is that of the current ticket holder.
     is_paid_by_others = any(payment.payer != account.order for payment in account.payments)
     text_key = "full_refund_payer" if is_paid_by_others else "full_refund"
-    deadline = Formatter(language, now_ms, read_later=True).deadline(offer.until_ms, zone)
-    later_steps = [step for step in promised if offer.until_ms < step.until_ms]
+    deadline = fmt.deadline(offer.until_ms, spec.time_zone)
     full_refund_text = texts(language, "pages")[text_key].format(
         deadline=offer_deadline(offer, deadline, language)
     )
-    return f"{full_refund_text} {refund_terms(later_steps, now_ms, zone, language)}".rstrip()
+    return f"{full_refund_text} {regular_text}".rstrip()
+
+
+def _regular_terms(
+    spec: EventSpec, registration: Registration, ticket: int | None, after_ms: int, fmt: Formatter
+) -> str:
+    """Describe the steps that end after `after_ms`, and name the items if their terms differ."""
+
+    def terms_of(item: Ticket | None) -> str:
+        steps = [step for step in usable_terms(spec, registration, item) if after_ms < step.until_ms]
+        return refund_terms(steps, fmt.now_ms, spec.time_zone, fmt.language)
+
+    if not registration.payment:
+        return ""
+    titles_by_terms = defaultdict[str, Counter[str]](Counter)
+    for item in registration.priced_units():
+        if item.has_place and (ticket is None or item in registration.with_addons(ticket)):
+            titles_by_terms[terms_of(item)][ticket_kind_label(spec, item.kind, fmt)] += 1
+    if len(titles_by_terms) <= 1:
+        return next(iter(titles_by_terms), terms_of(None))
+    colon = texts(fmt.language, "formats")["colon"]
+    return " ".join(
+        fmt.comma.join(f"{count} × {title}" for title, count in titles.items()) + f"{colon} {terms}"
+        for terms, titles in titles_by_terms.items()
+        if terms
+    )
 
 
 def offer_deadline(offer: FullRefund, deadline: str, language: str) -> str:

@@ -43,6 +43,8 @@ class EventQuery:
     archived: bool | None = None
     starts_before_ms: int | None = None
     ends_after_ms: int | None = None
+    ended_by_ms: int | None = None
+    """The opposite of `ends_after_ms`. A postponed event ends only by being cancelled."""
     ids: Collection[str] | None = None
     """Only these events, such as the occurrences of a series."""
     excluded_ids: Collection[str] = ()

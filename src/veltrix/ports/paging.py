@@ -9,7 +9,7 @@ from functools import partial
 from typing import TypeVar
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
@@ -55,21 +55,20 @@ def all_events(queries: Queries, organizer: str) -> AsyncIterator[EventView]:
     return find_events(queries, EventQuery(organizer, order=EventOrder.ID))
 
 
-async def recent_events(queries: Queries, query: EventQuery, now_ms: int, skip: int = 0) -> list[EventView]:
-    """Return all matching events that are not over, and the last ones that have begun, the latest first.
+def past_events(query: EventQuery, now_ms: int) -> EventQuery:
+    return replace(query, order=EventOrder.LATEST_START, ended_by_ms=now_ms)
 
-    `skip` applies to those that have begun.
+
+async def recent_events(queries: Queries, query: EventQuery, now_ms: int, skip: int = 0) -> list[EventView]:
+    """Return all matching events that are not over, and the last ones that are, the latest first.
+
+    `skip` applies to those that are over.
     """
-    begun = replace(query, order=EventOrder.LATEST_START, starts_before_ms=now_ms)
-    views = {view.event.id: view for view in await queries.events(begun, "", limits.RECENT_EVENTS, skip)}
+    past = past_events(query, now_ms)
+    views = {view.event.id: view for view in await queries.events(past, "", limits.RECENT_EVENTS, skip)}
     views |= {
         view.event.id: view async for view in find_events(queries, replace(query, ends_after_ms=now_ms))
     }
-    if EventStatus.CANCELLED in query.statuses:
-        # A postponed event ends with its cancellation, which may come before its old start.
-        cancelled = replace(query, statuses=frozenset({EventStatus.CANCELLED}), order=EventOrder.LATEST_START)
-        latest = await queries.events(cancelled, "", limits.RECENT_EVENTS)
-        views |= {view.event.id: view for view in latest if view.event.spec.planned_start_ms() >= now_ms}
     return sorted(views.values(), key=lambda view: view.event.spec.planned_start_ms(), reverse=True)
 
 

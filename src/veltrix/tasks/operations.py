@@ -170,7 +170,7 @@ class TaskOperations:
                 break
             invited = await self._matching_invitations(event, text) if event_id in inviting_events else []
             if (orders := await self._orders(ids[: limits.SEARCH_ALL_ORDERS])) or invited:
-                label = event_label(event, self._formatter(request))
+                label = event_label(event.spec, self._formatter(request))
                 is_cancelled = event.status is EventStatus.CANCELLED
                 result.events.append(FoundInEvent(event_id, label, len(ids), orders, invited, is_cancelled))
         result.events.sort(key=lambda matches: sort_keys[matches.event], reverse=True)

@@ -5,18 +5,17 @@ The API, the console, mails and webhooks all use this representation.
 
 from __future__ import annotations
 
-from veltrix.domain.events.event import Event
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.encoding.change_webhooks import PublicTask
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import EventView
 from veltrix.schemas.registration_responses import format_timestamp
-from veltrix.tasks.kinds import Task
+from veltrix.tasks.kinds import Task, TaskKind
 from veltrix.texts import texts
 
 
-def event_label(event: Event, fmt: Formatter) -> str:
+def event_label(spec: EventSpec, fmt: Formatter) -> str:
     """Return the event's title and day, which distinguishes the occurrences of a series."""
-    spec = event.spec
     return f"{spec.title.best(fmt.language)} · {fmt.day(spec.starts_ms(), spec.time_zone)}"
 
 
@@ -28,7 +27,10 @@ def public_task(task: Task, view: EventView | None, fmt: Formatter, base_url: st
     definition = task.kind.spec
     words = texts(fmt.language, "console")["tasks"][task.kind]
     event = view.event if view else None
-    subject = event_label(event, fmt) if event and task.event else ""
+    subject = ""
+    if event and task.event:
+        # The task about a postponement says so in its text.
+        subject = event_label(event.spec.as_planned() if task.kind is TaskKind.POSTPONED else event.spec, fmt)
     # Mention the deadline (0 means none). If it is just the event's start, mention it only when it is near.
     if event and (task.is_near_deadline(fmt.now_ms) or task.deadline_ms not in (0, event.spec.starts_ms())):
         subject += f" · {fmt.deadline(task.deadline_ms, event.spec.time_zone, 'by')}"

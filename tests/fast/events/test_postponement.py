@@ -174,3 +174,14 @@ async def test_other_dates_of_a_booking_mark_the_old_date():
         await settle()
         page = await platform.public.get(f"/r/{response.json()['dates'][1]['link']}")
         assert "19:00 (postponed)" in page.text.partition("Booked together")[2]
+
+
+async def test_each_task_mentions_the_postponement_once():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, needs_approval=True)
+        await event.order()
+        await event.call("POST", "/postpone", notify=True)
+        await settle()
+        tasks = (await platform.organizer.get("/v1/tasks")).json()["tasks"]
+        mentions = {task["kind"]: (task["text"] + task["subject"]).count("postponed") for task in tasks}
+        assert mentions["postponed"] == mentions["applications"] == 1

@@ -19,9 +19,9 @@ REFUNDABLE = PRICED_EVENT | {
     "returning": True,
     "refund_steps": [{"hours": 336, "percent": 100}],
     "categories": [
-        {"key": "std", "price": {"amount_minor": 2000}},
+        {"key": "std", "title": "Standard", "price": {"amount_minor": 2000}},
         {"key": "box", "price": {"amount_minor": 2000}},
-        {"key": "meal", "price": {"amount_minor": 1500}, "addon_to": []},
+        {"key": "meal", "title": "Meal", "price": {"amount_minor": 1500}, "addon_to": []},
     ],
 }
 
@@ -80,6 +80,20 @@ async def test_later_extra_is_refunded_but_a_change_revives_nothing():
         await act(event, order, "payments", amount_minor=1500)
         await act(event, order, "move", seat=1, category="box")
         assert await refund_of(event, order) == 1500
+
+
+async def test_page_names_the_items_only_if_their_terms_differ():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, REFUNDABLE)
+        order = await event.buy(tickets=2)
+        path = f"/r/{order['link']}/cancel"
+        await move_after_the_deadline(event)
+        page = (await platform.public.get(path)).text
+        assert "The refund period is over." in page and "Standard:" not in page
+        await act(event, order, "addons", seat=1, category="meal")
+        await act(event, order, "payments", amount_minor=1500)
+        page = " ".join((await platform.public.get(path)).text.split())
+        assert "2 × Standard: The refund period is over. 1 × Meal: Full refund until" in page
 
 
 async def test_transfer_keeps_the_rights_of_each_item():

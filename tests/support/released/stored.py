@@ -292,13 +292,6 @@ NEW_IN_TEMPLATES = ExpectedChange(
 CORRECTED = [
     NEW_IN_TEMPLATES,
     ExpectedChange(
-        "The old date of a postponed event was not marked.",
-        "/v1/tasks",
-        r"tasks\[\]\.subject",
-        "Gala evening · 10\N{NO-BREAK SPACE}July 2031",
-        "Gala evening · 10\N{NO-BREAK SPACE}July 2031 (postponed)",
-    ),
-    ExpectedChange(
         "An order that awaited a payment with a test key could get a real invoice.",
         r"/v1/registrations/reg_01a2b(14203|14530|5d0e8|5d17e|abb8f|abc35)\w+/invoices.*",  # 0.7.0 to 0.9.0
         "may_ask",

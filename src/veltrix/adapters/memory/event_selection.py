@@ -51,6 +51,7 @@ def _matches(event: Event, query: EventQuery) -> bool:
         and event.id not in query.excluded_ids
         and (query.starts_before_ms is None or spec.planned_start_ms() < query.starts_before_ms)
         and (query.ends_after_ms is None or spec.effective_end_ms() > query.ends_after_ms)
+        and (query.ended_by_ms is None or spec.effective_end_ms() <= query.ended_by_ms)
         and (query.having is None or bool(_TRAITS[query.having](spec)))
         and (query.answers_due_ms is None or _are_answers_due(event, *query.answers_due_ms))
     )

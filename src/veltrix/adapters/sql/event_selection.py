@@ -77,6 +77,10 @@ class EventSelection:
         # Literals let PostgreSQL see how rare a status is, even in a prepared statement.
         statuses = "', '".join(sorted(status.value for status in query.statuses))
         conditions += f" AND status IN ('{statuses}')"
+        if query.ended_by_ms is not None:
+            # With `ends_ms <=`, the database would read the whole past by its ends, and then sort it.
+            not_over = f"{conditions} AND ends_ms > {self._bind(query.ended_by_ms)}"
+            conditions += f" AND id NOT IN (SELECT id FROM {self._table} WHERE {not_over})"
         if query.having:
             conditions += f" AND {query.having} IS NOT NULL"
             if query.distinct:

@@ -16,7 +16,7 @@ from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.events.visible_events import visible_events
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.ports.event_query import UNFINISHED, EventOrder, EventQuery
-from veltrix.ports.paging import find_events, recent_events
+from veltrix.ports.paging import find_events, past_events, recent_events
 from veltrix.ports.queries import EventView
 from veltrix.schemas.events import EventOut, event_out
 
@@ -61,12 +61,8 @@ async def menu_events(visitor: Visitor, named: Collection[str] = (), series: str
 async def older_events_link(visitor: Visitor, series: str = "") -> str:
     """Return the URL of this page with the next older events in its menu, or "" if there are none."""
     scope, skip = visitor.request.scope, _skipped(visitor) + limits.RECENT_EVENTS
-    begun = replace(
-        await member_query(visitor, series),
-        order=EventOrder.LATEST_START,
-        starts_before_ms=visitor.fmt.now_ms,
-    )
-    if scope["method"] == "POST" or not await visitor.console.queries.events(begun, "", 1, skip):
+    past = past_events(await member_query(visitor, series), visitor.fmt.now_ms)
+    if scope["method"] == "POST" or not await visitor.console.queries.events(past, "", 1, skip):
         return ""
     return f"{scope['path']}?{urlencode(visitor.query | {'older': str(skip)})}"
 

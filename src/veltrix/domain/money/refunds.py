@@ -150,14 +150,16 @@ def best_refund_terms(
     return best_steps((*purchase_terms, *current_terms))
 
 
-def usable_terms(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
+def usable_terms(
+    spec: EventSpec, registration: Registration, ticket: Ticket | None = None
+) -> tuple[PromisedRefund, ...]:
     """Return the best terms, capped at the event's end, which may have moved earlier since the purchase.
 
     The deadlines of a postponed event are unknown.
     """
     if isinstance(spec.starts_ms(), UnknownTime):
         return ()
-    return cap_refund_deadlines(best_refund_terms(spec, registration), spec.effective_end_ms())
+    return cap_refund_deadlines(best_refund_terms(spec, registration, ticket), spec.effective_end_ms())
 
 
 def best_steps(steps: Sequence[PromisedRefund]) -> tuple[PromisedRefund, ...]:

@@ -431,7 +431,9 @@ class RegistrationViewBuilder:
             yield self._text["pay_waits"]
 
     def _cancellation_policy(self) -> str:
-        return refund_terms_for(self._event.spec, self._registration, self._now_ms, self._language)
+        return refund_terms_for(
+            self._event.spec, self._registration, self._now_ms, self._language, self._only_ticket
+        )
 
     def _visit_deadline_text(self) -> str:
         """Until when cancelling returns the visit to the pass that paid for this occurrence."""

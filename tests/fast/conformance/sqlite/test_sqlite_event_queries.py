@@ -59,6 +59,7 @@ def steps_of_first_page(query: EventQuery, past_events: int, *, share_traits: bo
         {"statuses": UPCOMING, "archived": False, "excluded_ids": ["1"]},
         {"statuses": FINISHED, "order": EventOrder.LATEST_START, "starts_before_ms": 9_000},
         {"ends_after_ms": 9_000},
+        {"order": EventOrder.LATEST_START, "ended_by_ms": 9_000},
         {"answers_due_ms": (8_000, 9_000)},
         {"ids": ["1", "2"], "order": EventOrder.ID},
     ],

@@ -89,6 +89,8 @@ async def test_time_filters_follow_a_change_of_the_event(ledger):
     await owner.decide(owner.envelope(ChangeEvent(spec, if_version=2), event))
     assert await slugs(ledger, starts_before_ms=spec.starts_ms()) == []
     assert await slugs(ledger, ends_after_ms=spec.ends_ms()) == []
+    assert await slugs(ledger, ended_by_ms=spec.ends_ms() - 1) == []
+    assert await slugs(ledger, ended_by_ms=spec.ends_ms()) == ["conf"]
     assert await slugs(ledger, starts_before_ms=spec.starts_ms() + 1, ends_after_ms=spec.ends_ms() - 1) == [
         "conf"
     ]
