@@ -1,44 +1,71 @@
-"""A mypy plugin that keeps an order's raw list of items within the packages that decide, encode and store it.
+"""A mypy plugin that keeps raw values, which are easily misread, within the packages that own them.
 
-The list mixes people, further members of group tickets, add-ons and donations, and a reader easily forgets
-one of them. The field cannot have a private name, because its name is part of the stored format.
+An order's list of items mixes people, further members of group tickets, add-ons and donations. An event's
+times stay stored when a postponement abandons them. These fields cannot have private names, because their
+names are part of the stored format or of the API.
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 
 from mypy.plugin import AttributeContext, MethodContext, Plugin
 from mypy.types import Type
 
-_ORDER = "veltrix.domain.orders.registration.Registration"
 _SOURCE = Path(__file__).resolve().parents[1] / "src" / "veltrix"
-_OWNERS = ("domain", "encoding", "schemas", "adapters", "lab")
-"""The lab's invariants check what is stored, so they must not depend on the selections."""
-_ADVICE = "An order's raw items are private: ask for tickets(), priced_units(), addons() or donations()"
+_STORAGE = ("domain", "encoding", "schemas", "adapters", "lab")
+"""The lab's invariants check what is stored, so they must not depend on the accessors."""
+_SCHEDULING = ("events", "organizers/bulk", "series", "console/setup", "console/tickets", "console/series")
+"""The packages that set and move times."""
+_CALENDARS = ("site/series", "site/event/series_page.py")
+"""The pages that arrange the dates of a series by their planned days."""
 
 
-def _check_reader(context: AttributeContext | MethodContext) -> None:
-    reader = Path(context.api.path).resolve()
-    if not any(reader.is_relative_to(_SOURCE / owner) for owner in _OWNERS):
-        context.api.fail(_ADVICE, context.context)
+@dataclass(frozen=True)
+class _Restriction:
+    owners: tuple[str, ...]
+    advice: str
+
+    def checked_attribute(self, context: AttributeContext) -> Type:
+        self._check_reader(context)
+        return context.default_attr_type
+
+    def checked_call(self, context: MethodContext) -> Type:
+        self._check_reader(context)
+        return context.default_return_type
+
+    def _check_reader(self, context: AttributeContext | MethodContext) -> None:
+        reader = Path(context.api.path).resolve()
+        if not any(reader.is_relative_to(_SOURCE / owner) for owner in self.owners):
+            context.api.fail(self.advice, context.context)
 
 
-def _checked_attribute(context: AttributeContext) -> Type:
-    _check_reader(context)
-    return context.default_attr_type
-
-
-def _checked_call(context: MethodContext) -> Type:
-    _check_reader(context)
-    return context.default_return_type
+_ITEMS = _Restriction(
+    _STORAGE, "An order's raw items are private: ask for tickets(), priced_units(), addons() or donations()"
+)
+_TIMES = _Restriction(
+    _STORAGE + _SCHEDULING + _CALENDARS,
+    "A stored time may be abandoned: ask for starts_ms() or actual(), or for planned_start to sort or label",
+)
+_RESTRICTIONS = {
+    f"veltrix.{class_name}.{member}": restriction
+    for class_name, members, restriction in (
+        ("domain.orders.registration.Registration", ("seats", "active_tickets"), _ITEMS),
+        ("domain.events.event.EventSpec", ("starts_local", "ends_local"), _TIMES),
+        ("domain.events.days.Day", ("starts_local", "ends_local"), _TIMES),
+        ("schemas.events.EventOut", ("starts_at", "ends_at", "start_time", "end_time"), _TIMES),
+        ("schemas.days.DayOut", ("starts_at", "ends_at"), _TIMES),
+    )
+    for member in members
+}
 
 
 class _PrivateMembers(Plugin):
     def get_attribute_hook(self, fullname: str) -> Callable[[AttributeContext], Type] | None:
-        return _checked_attribute if fullname == f"{_ORDER}.seats" else None
+        return _RESTRICTIONS[fullname].checked_attribute if fullname in _RESTRICTIONS else None
 
     def get_method_hook(self, fullname: str) -> Callable[[MethodContext], Type] | None:
-        return _checked_call if fullname == f"{_ORDER}.active_tickets" else None
+        return _RESTRICTIONS[fullname].checked_call if fullname in _RESTRICTIONS else None
 
 
 def plugin(_version: str) -> type[Plugin]:

@@ -88,7 +88,7 @@ def slot_move_lines(reader_moves: Sequence[ScheduleMove], spec: EventSpec, fmt: 
         _join_unique(
             (
                 slot_label(spec, slot, fmt),
-                instead.format(old=fmt.when(old.starts_local, spec.time_zone, short=True)),
+                instead.format(old=fmt.when(old.planned_start, spec.time_zone, short=True)),
             )
         )
         for old, new in reader_moves

@@ -114,7 +114,7 @@ def dates_card(
 
 def event_time(spec: EventSpec, fmt: Formatter) -> str:
     """Format the event's time, with the time zone only if people may attend remotely."""
-    is_one_day = spec.starts_local[:10] == spec.ends_local[:10]
+    is_one_day = spec.planned_start[:10] == spec.planned_end[:10]
     time = fmt.when(spec.starts_ms(), spec.time_zone, spec.ends_ms(), short=not is_one_day)
     return _with_zone(time, spec, fmt, spec.planned_start_ms())
 

@@ -74,8 +74,8 @@ def _regular_terms(
     if not registration.payment:
         return ""
     titles_by_terms = defaultdict[str, Counter[str]](Counter)
-    for item in registration.priced_units():
-        if item.has_place and (ticket is None or item in registration.with_addons(ticket)):
+    for item in registration.with_addons(ticket) if ticket else registration.priced_units():
+        if item.has_place and not item.donation:
             titles_by_terms[terms_of(item)][ticket_kind_label(spec, item.kind, fmt)] += 1
     if len(titles_by_terms) <= 1:
         return next(iter(titles_by_terms), terms_of(None))

@@ -57,12 +57,12 @@ def describe_days(
         return None
     words = texts(fmt.language, "formats")["days"]
     count = len(scheduled)
-    dates = [date.fromisoformat(day.starts_local[:10]) for day in scheduled]
+    dates = [date.fromisoformat(day.planned_start[:10]) for day in scheduled]
     ((hours, _),) = Counter(_hours(day, zone, fmt) for day in scheduled).most_common(1)
     notes = [note for day in days if (note := _note(day, hours, zone, fmt))]
     # Consecutive days are described as one date range.
     if (dates[-1] - dates[0]).days < count:
-        span = scheduled[0].starts_local, scheduled[-1].ends_local, zone
+        span = scheduled[0].planned_start, scheduled[-1].planned_end, zone
         brief = fmt.days(*span)
         return Schedule(fmt.days(*span, weekday=True), brief, f"{brief}, {hours}", hours, count, [], notes)
     is_weekly = len(set(dates)) == count and len({day.weekday() for day in dates}) == 1
@@ -74,7 +74,7 @@ def describe_days(
         return Schedule(
             title, brief, f"{brief}, {_hours(scheduled[0], zone, fmt)}", hours, count, tiles, notes
         )
-    brief = words["left"].format(count=len(coming), day=fmt.day(coming[0].starts_local, zone))
+    brief = words["left"].format(count=len(coming), day=fmt.day(coming[0].planned_start, zone))
     begun = words["begun"].format(count=len(coming), all=count)
     summary = f"{brief}, {_hours(coming[0], zone, fmt)}"
     return Schedule(title, brief, summary, hours, len(coming), tiles, [begun, *notes], has_begun=True)
@@ -89,7 +89,7 @@ def list_days(spec: EventSpec, fmt: Formatter) -> str:
     if len(scheduled) > limits.TICKET_DAYS_LISTED_MAX:
         return schedule.summary
     dates = (
-        fmt.day(day.starts_local, zone, short=True)
+        fmt.day(day.planned_start, zone, short=True)
         + ("" if (hours := _hours(day, zone, fmt)) == schedule.hours else f" ({hours})")
         for day in scheduled
     )
@@ -97,7 +97,7 @@ def list_days(spec: EventSpec, fmt: Formatter) -> str:
 
 
 def _tile(day: Day, zone: str, fmt: Formatter) -> DayTile:
-    tile = DayTile(*fmt.tile(day.starts_local, zone), _when(day, zone, fmt), "")
+    tile = DayTile(*fmt.tile(day.planned_start, zone), _when(day, zone, fmt), "")
     if not day.cancelled and fmt.now_ms < day.planned_end_ms(zone):
         return tile
     state: Literal["cancelled", "over"] = "cancelled" if day.cancelled else "over"
@@ -107,18 +107,18 @@ def _tile(day: Day, zone: str, fmt: Formatter) -> DayTile:
 
 
 def _hours(day: Day, zone: str, fmt: Formatter) -> str:
-    return fmt.hours(day.starts_local, day.ends_local, zone)
+    return fmt.hours(day.planned_start, day.planned_end, zone)
 
 
 def _when(day: Day, zone: str, fmt: Formatter) -> str:
-    return fmt.when(day.starts_local, zone, day.ends_local, short=True)
+    return fmt.when(day.planned_start, zone, day.planned_end, short=True)
 
 
 def _note(day: Day, usual_hours: str, zone: str, fmt: Formatter) -> str:
     words = texts(fmt.language, "formats")["days"]
     if day.cancelled:
-        return str(words["cancelled"].format(day=fmt.day(day.starts_local, zone, weekday=True, short=True)))
-    if day.moved_from is not None and day.moved_from != day.starts_local:
+        return str(words["cancelled"].format(day=fmt.day(day.planned_start, zone, weekday=True, short=True)))
+    if day.moved_from is not None and day.moved_from != day.planned_start:
         before = fmt.when(day.moved_from, zone, short=True)
         return str(words["moved"].format(when=_when(day, zone, fmt), before=before))
     return "" if _hours(day, zone, fmt) == usual_hours else _when(day, zone, fmt)

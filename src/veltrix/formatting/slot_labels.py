@@ -13,7 +13,7 @@ from veltrix.formatting.formatter import Formatter
 
 def slot_time(spec: EventSpec, slot: Slot, fmt: Formatter) -> str:
     """Format a slot's time as `14:00 to 15:30`, with the day if the event has several."""
-    if spec.starts_local[:10] == spec.ends_local[:10]:
+    if spec.planned_start[:10] == spec.planned_end[:10]:
         return fmt.hours(*slot.planned_times_ms, spec.time_zone)
     return fmt.when(slot.starts_ms, spec.time_zone, slot.ends_ms, short=True)
 

@@ -172,7 +172,7 @@ def build_read_options(
             )
             for ticket_type in spec.categories
         },
-        starts=spec.starts_local[:10],  # YYYY-MM-DD
+        starts=spec.planned_start[:10],  # YYYY-MM-DD
         dates=dates,
         seats_max=spec.seats_per_registration,
         spots=list(hall.seats) if hall else [],  # the seats of the seating plan

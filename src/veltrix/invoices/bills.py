@@ -329,7 +329,7 @@ class Bill:
         return replace(
             line,
             seats=tuple(part.numbers[number] for number in line.seats),
-            day=UNSET if event.id == self.cached_event.event.id else event.spec.starts_local[:_DATE_CHARS],
+            day=UNSET if event.id == self.cached_event.event.id else event.spec.planned_start[:_DATE_CHARS],
             event=event.id if self.has_journal else UNSET,
         )
 

@@ -146,7 +146,7 @@ class InvoicePrefixOperations:
         records = await self.records.page(event.organizer, 1, event=event.id)
         if records:
             return records[0].value.prefix
-        stem = default_stem(event.spec.slug, event.spec.starts_local)
+        stem = default_stem(event.spec.slug, event.spec.planned_start)
         separator = "-" if stem[-1].isdigit() else ""
         for number in range(1, _SUFFIX_LIMIT):
             prefix = f"{stem}{separator}{number}-" if number > 1 else f"{stem}-"

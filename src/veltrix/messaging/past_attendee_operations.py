@@ -92,7 +92,7 @@ class PastAttendeeOperations:
             EarlierEvent(
                 event.id,
                 TextOut(event.spec.title.default, dict(event.spec.title.values)),
-                event.spec.starts_local,
+                event.spec.planned_start,
             )
             for event in events
         ]

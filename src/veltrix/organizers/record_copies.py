@@ -53,7 +53,7 @@ class RecordCopier:
         assert send is not None, "a planned message has a sending time"
         first_day = source.spec.days[0] if source.spec.days else source.spec  # a copy restores cancelled days
         send = shifted_send(
-            send, time_between(first_day.starts_local, target.spec.starts_local), target.spec.time_zone
+            send, time_between(first_day.planned_start, target.spec.planned_start), target.spec.time_zone
         )
         body = msgspec.structs.replace(
             original.value.body, send=send, earlier=msgspec.UNSET, dates=msgspec.UNSET

@@ -302,7 +302,7 @@ class BookingPaymentOperations:
             registration=registration.id,
             event=registration.event,
             title=_text(spec.title),
-            starts_at=spec.starts_local,
+            starts_at=spec.planned_start,
             status=registration.status,
             total_minor=booked.statement.total_minor,
             due_minor=booked.due_minor,

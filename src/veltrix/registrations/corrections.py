@@ -271,7 +271,7 @@ class CorrectionOperations:
         """Check the limits of the new answers, and attach their files. Raises `Problem`."""
         event = access.cached_event.event
         ticket_answers = (change.answers for change in body.seats)
-        if faults := [*check_limits(event.spec.form, event.spec.starts_local, body.answers, ticket_answers)]:
+        if faults := [*check_limits(event.spec.form, event.spec.planned_start, body.answers, ticket_answers)]:
             raise invalid_body(*faults)
         files = requested_files(event.spec.form, access.registration, data)
         readable_files = {file.answer for file in files if access.may_read(file)}

@@ -229,7 +229,7 @@ _TRAILING_COLUMNS: Final[dict[str, _CellGetter]] = {
 
 def _day_column(day: Day) -> tuple[Column, _CellGetter]:
     """Return the column with each ticket's check-in time on one day of a multi-day event."""
-    column = Column(f"days.{day.key}", ColumnType.TIME, day.starts_local[:16].replace("T", " "))
+    column = Column(f"days.{day.key}", ColumnType.TIME, day.planned_start[:16].replace("T", " "))
     return column, lambda row: (row.ticket.days or {}).get(day.key)
 
 

@@ -112,7 +112,7 @@ def validate_registration(
         )
     if has_answers:
         faults += check_limits(
-            form, spec.starts_local, body.answers, (ticket.answers or {} for ticket in body.seats)
+            form, spec.planned_start, body.answers, (ticket.answers or {} for ticket in body.seats)
         )
     if incomplete:
         faults = [fault for fault in faults if fault.code not in (*UNANSWERED, NOT_ASKED)]

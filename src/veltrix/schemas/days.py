@@ -55,7 +55,24 @@ class DayRuleIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 DaysIn = Annotated[list[DayIn], Meta(max_length=limits.EVENT_DAYS_MAX)] | DayRuleIn
 
 
-class DayOut(msgspec.Struct):
+class PlannedPeriodOut:
+    """Like the domain's `PlannedPeriod`, for the console, which reads the API's events and days."""
+
+    __slots__ = ()
+
+    starts_at: str
+    ends_at: str
+
+    @property
+    def planned_start(self) -> str:
+        return self.starts_at
+
+    @property
+    def planned_end(self) -> str:
+        return self.ends_at
+
+
+class DayOut(msgspec.Struct, PlannedPeriodOut):
     """A day of an event. Its `key` is also that of its check-in list."""
 
     key: str

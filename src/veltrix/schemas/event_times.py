@@ -8,16 +8,15 @@ from msgspec import UnsetType
 
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.events.times import EventTime, UnknownTime
-from veltrix.schemas.days import DayOut
+from veltrix.schemas.days import DayOut, PlannedPeriodOut
 
 
-class EventTimes:
+class EventTimes(PlannedPeriodOut):
     """A mixin of `EventOut`, whose fields keep the abandoned times of a postponed event."""
 
     __slots__ = ()
 
     time_zone: str
-    starts_at: str
     start_time: str
     end_time: str
     days: list[DayOut]
@@ -31,6 +30,9 @@ class EventTimes:
         held = (day for day in self.days if day.key in (self.held_days or ()))
         is_known = not self.undated or any(day.starts_at[:16] <= time[:16] <= day.ends_at for day in held)
         return at_ms if is_known else UnknownTime(at_ms)
+
+    def planned_start_ms(self) -> int:
+        return instant_ms(self.starts_at, self.time_zone)
 
     @property
     def start(self) -> EventTime:

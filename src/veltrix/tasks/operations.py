@@ -162,7 +162,7 @@ class TaskOperations:
             if not is_of_interest or not (view := await self.ports.queries.event(event_id)):
                 continue
             event = view.event
-            sort_keys[event_id] = f"{event.spec.starts_local} {event_id}"
+            sort_keys[event_id] = f"{event.spec.planned_start} {event_id}"
             is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= limits.SEARCH_ALL_EVENTS
             # The limits do not apply to the first event, so that the search always advances.
             if not is_complete or (is_limit_reached and event_id != events[0]):

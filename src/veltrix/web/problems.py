@@ -85,7 +85,7 @@ class OtherEvent(msgspec.Struct, frozen=True):
     def of(cls, event: Event, language: str) -> OtherEvent:
         """The reference to an event, with its title in this language."""
         spec = event.spec
-        return cls(event.id, spec.title.best(language), spec.starts_local if spec.is_date else UNSET)
+        return cls(event.id, spec.title.best(language), spec.planned_start if spec.is_date else UNSET)
 
 
 class ProblemBody(msgspec.Struct, kw_only=True, omit_defaults=True):

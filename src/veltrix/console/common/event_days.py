@@ -21,7 +21,7 @@ _MINUTE: Final = timedelta(minutes=1)
 def schedule_of(event: EventOut, fmt: Formatter) -> Schedule | None:
     if event.undated:
         return None
-    days = [Day(day.key, day.starts_at, day.ends_at, day.cancelled) for day in event.days]
+    days = [Day(day.key, day.planned_start, day.planned_end, day.cancelled) for day in event.days]
     return describe_days(days, event.time_zone, fmt, is_cancelled=event.status == "cancelled")
 
 

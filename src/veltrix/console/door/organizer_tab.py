@@ -120,7 +120,9 @@ class DoorPages:
                 faults["ticket"] = visitor.text["door"]["used"].format(time=when)
             if valid_day_keys := problem.members.get("valid_days"):
                 days = (
-                    visitor.fmt.day(event.actual(day.starts_at), event.time_zone, weekday=True, short=True)
+                    visitor.fmt.day(
+                        event.actual(day.planned_start), event.time_zone, weekday=True, short=True
+                    )
                     for day in event.days
                     if day.key in valid_day_keys
                 )
@@ -288,7 +290,7 @@ def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
     fmt = visitor.fmt
     cancelled_day_keys = {day.key for day in event.days if day.cancelled}
     titles = {
-        day.key: fmt.when(event.actual(day.starts_at), event.time_zone, short=True) for day in event.days
+        day.key: fmt.when(event.actual(day.planned_start), event.time_zone, short=True) for day in event.days
     }
     titles |= {
         check_in_list.key: text_of(check_in_list.title, visitor) for check_in_list in event.check_in_lists
@@ -303,7 +305,7 @@ def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
 def _suggested_days(event: EventOut) -> list[dict[str, str]]:
     """Suggest days for a multi-day event whose tickets would otherwise admit only once."""
     needs_no_suggestion = event.days or event.check_in_lists or event.series
-    return [] if needs_no_suggestion else split_into_days(event.starts_at, event.ends_at)
+    return [] if needs_no_suggestion else split_into_days(event.planned_start, event.planned_end)
 
 
 def _can_scan(base_url: str) -> bool:

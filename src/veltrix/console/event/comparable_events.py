@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import datetime
 
 from veltrix.console.common.member_events import member_query, read_events
 from veltrix.console.common.pages import Visitor
@@ -23,10 +22,6 @@ async def comparable_events(visitor: Visitor, event: EventOut) -> list[EventOut]
         )
     events = []
     for query in queries:
-        earlier = replace(query, order=EventOrder.LATEST_START, starts_before_ms=_start_ms(event))
+        earlier = replace(query, order=EventOrder.LATEST_START, starts_before_ms=event.planned_start_ms())
         events += await read_events(visitor, earlier, limits.COMPARED_EVENTS_MAX)
-    return sorted(events, key=_start_ms, reverse=True)[: limits.COMPARED_EVENTS_MAX]
-
-
-def _start_ms(event: EventOut) -> int:
-    return round(datetime.fromisoformat(event.start_time).timestamp() * 1000)
+    return sorted(events, key=EventOut.planned_start_ms, reverse=True)[: limits.COMPARED_EVENTS_MAX]

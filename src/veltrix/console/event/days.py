@@ -65,7 +65,9 @@ class DayPages:
         """Show the form for a new day, prefilled with one week after the last day."""
         event = await _event_with_days(visitor)
         last = _uncancelled_days(event)[-1]
-        times = day_entry(*(datetime.fromisoformat(at) + _WEEK for at in (last.starts_at, last.ends_at)))
+        times = day_entry(
+            *(datetime.fromisoformat(at) + _WEEK for at in (last.planned_start, last.planned_end))
+        )
         return await _times_dialog(visitor, event, None, times)
 
     @console_form("/events/{event}/days/new", "addDay", Scope.WRITE)
@@ -81,7 +83,7 @@ class DayPages:
         if not _row(visitor, event, day).may_move:
             return visitor.redirect(_list_path(event))
         # The form's inputs take only the "YYYY-MM-DDTHH:MM" part of a time.
-        times = {"starts_at": day.starts_at[:16], "ends_at": day.ends_at[:16]}
+        times = {"starts_at": day.planned_start[:16], "ends_at": day.planned_end[:16]}
         return await _times_dialog(visitor, event, day, times)
 
     @console_form("/events/{event}/days/{day}/move", "moveDay", Scope.WRITE)
@@ -128,7 +130,7 @@ class DayPages:
         path = f"/v1/events/{event.id}/attendance"
         page = await visitor.api.read(AttendancePage, path, limit=_ATTENDANCE_ROWS, cursor=cursor)
         attended_day_keys = {key for row in page.items for key in row.days}
-        started_day_keys = {day.key for day in event.days if _has_passed(visitor, event, day.starts_at)}
+        started_day_keys = {day.key for day in event.days if _has_passed(visitor, event, day.planned_start)}
         days = [day for day in event.days if not day.cancelled or day.key in attended_day_keys]
         # A day is listed from midnight of its date (`[:10]`), or earlier if somebody has checked in.
         days_until_today = [
@@ -136,7 +138,7 @@ class DayPages:
             for day in days
             if day.key in attended_day_keys
             or day.key in started_day_keys
-            or _has_passed(visitor, event, f"{day.starts_at[:10]}T00:00")
+            or _has_passed(visitor, event, f"{day.planned_start[:10]}T00:00")
         ]
         return visitor.page(
             "attendance.html",
@@ -194,10 +196,10 @@ def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
     badge = None
     if day.cancelled:
         badge = Badge(visitor.text["status"]["cancelled"], "bad")
-    elif _has_passed(visitor, event, day.ends_at):
+    elif _has_passed(visitor, event, day.planned_end):
         badge = Badge(visitor.text["series"]["past"], "plain")
-    date = fmt.day(event.actual(day.starts_at), zone, weekday=True)
-    hours = fmt.hours(day.starts_at, day.ends_at, zone)
+    date = fmt.day(event.actual(day.planned_start), zone, weekday=True)
+    hours = fmt.hours(day.planned_start, day.planned_end, zone)
     # A day without a badge has not ended. In a draft, even a past day can be corrected.
     may_move = not day.cancelled and (badge is None or event.status == "draft")
     return DayRow(
@@ -261,7 +263,7 @@ async def _cancel_dialog(
         day=_row(visitor, event, day),
         # Whether to point out that cancelling the day does not lower the ticket prices.
         keeps_price=event.status == "open"
-        and not _has_passed(visitor, event, day.ends_at)
+        and not _has_passed(visitor, event, day.planned_end)
         and any(ticket_type.price.amount_minor for ticket_type in event.categories),
         # Whether a ticket type is valid only on certain days, including this one.
         has_day_tickets=any(day.key in (ticket_type.days or ()) for ticket_type in event.categories),

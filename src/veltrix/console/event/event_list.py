@@ -56,6 +56,9 @@ class ListedSeries(msgspec.Struct):
     start_time: str
     series: SeriesOut
 
+    def planned_start_ms(self) -> int:
+        return round(datetime.fromisoformat(self.start_time).timestamp() * 1000)
+
 
 EventOrSeries = EventOut | ListedSeries
 
@@ -106,9 +109,7 @@ class _Group:
 
     def _in_order(self, entries: list[EventOrSeries]) -> list[EventOrSeries]:
         latest_first = self.query.order is EventOrder.LATEST_START
-        return sorted(
-            entries, key=lambda entry: datetime.fromisoformat(entry.start_time), reverse=latest_first
-        )
+        return sorted(entries, key=lambda entry: entry.planned_start_ms(), reverse=latest_first)
 
 
 class EventListPages:
@@ -297,7 +298,7 @@ def _start_of(series: SeriesOut) -> str:
 
 def _searched_texts(spec: EventSpec) -> list[str]:
     venues = spec.venue.values.values() if spec.venue else ()
-    return [*spec.title.values.values(), spec.starts_local[:10], spec.slug, *venues]
+    return [*spec.title.values.values(), spec.planned_start[:10], spec.slug, *venues]
 
 
 def _matches(texts: list[str], words: list[str]) -> bool:

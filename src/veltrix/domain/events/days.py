@@ -9,6 +9,7 @@ from functools import lru_cache
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import end_ms, instant_ms
 from veltrix.domain.events.settings import ADDED_LATER
+from veltrix.domain.events.times import PlannedPeriod
 from veltrix.domain.events.window import Window
 
 _HOUR_MS = 3_600_000
@@ -24,7 +25,7 @@ class DayRefund:
 
 
 @dataclass(frozen=True, slots=True)
-class Day:
+class Day(PlannedPeriod):
     """One of an event's days, such as an evening of a course. Its `key` is also that of its check-in list.
     `moved_from` is its local start before the last `MoveDay`."""
 

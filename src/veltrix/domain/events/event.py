@@ -46,7 +46,7 @@ from veltrix.domain.events.terms import QuantityDiscount, RefundCutoff
 from veltrix.domain.events.terms import RefundStep as RefundStep
 from veltrix.domain.events.terms import UnpaidLimit as UnpaidLimit
 from veltrix.domain.events.text import Text as Text
-from veltrix.domain.events.times import Abandonment, EventTime, UnknownTime, is_reached
+from veltrix.domain.events.times import Abandonment, EventTime, PlannedPeriod, UnknownTime, is_reached
 from veltrix.domain.events.window import Window as Window
 
 _HOUR_MS = 3_600_000
@@ -240,7 +240,7 @@ class SeriesMembership:
 
 
 @dataclass(frozen=True, slots=True)
-class EventSpec:
+class EventSpec(PlannedPeriod):
     """All settings of an event. Local times are ISO 8601 without offset, in `time_zone`."""
 
     slug: str

@@ -1,7 +1,7 @@
 """The time at which an event, a day or a slot takes place, which is unknown after a postponement.
 
 `starts_ms` and `ends_ms` return an `EventTime`, so the type checker finds every reader that forgets a
-postponement. `planned_start_ms` and `planned_end_ms` return the stored time even if it was abandoned. They
+postponement. The accessors whose names begin with `planned` return the stored time, even if abandoned. They
 serve to sort, measure and move, and to name the old time. They do not tell whether anything has happened.
 """
 
@@ -27,6 +27,23 @@ class Abandonment:
 
     postponed_ms: int
     cancelled_ms: int
+
+
+class PlannedPeriod:
+    """The local times of an event or a day. `scripts/private_members.py` keeps the stored fields private."""
+
+    __slots__ = ()
+
+    starts_local: str
+    ends_local: str
+
+    @property
+    def planned_start(self) -> str:
+        return self.starts_local
+
+    @property
+    def planned_end(self) -> str:
+        return self.ends_local
 
 
 def is_reached(time: EventTime, now_ms: int) -> bool:

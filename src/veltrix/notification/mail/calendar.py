@@ -176,7 +176,7 @@ def calendar_files(
     files = []
     for number, (entry, component) in enumerate(zip(entries, components, strict=True), 1):
         method = CANCEL if entry.cancelled else REQUEST
-        name = f"{number}-{entry.event.spec.starts_local[:10]}.ics"
+        name = f"{number}-{entry.event.spec.planned_start[:10]}.ics"
         files.append(
             CalendarFile(name, method, base64_lines(_calendar_header(method) + component + _CALENDAR_FOOTER))
         )

@@ -408,7 +408,7 @@ class PreparedTemplate:
         return {
             "day_date": "" if day is None else self._fmt.day(spec.starts_ms(day), spec.time_zone),
             "moved_from": self._format_local_time(variant.moved_from) if is_moved else "",
-            "is_later_day": day is not None and day.starts_local != spec.starts_local,
+            "is_later_day": day is not None and day.planned_start != spec.planned_start,
             "day_is_refunded": day is not None and day.refund is not None,
             "reduced": variant.is_price_reduced,
             "days_cancelled": variant.days_cancelled,
@@ -530,7 +530,7 @@ class PreparedTemplate:
         spec = self._event.spec
         if not spec.is_date:
             return ""
-        return self._format_local_time(variant.moved_from or spec.starts_local)
+        return self._format_local_time(variant.moved_from or spec.planned_start)
 
     def _format_local_time(self, local: str) -> str:
         return self._fmt.when(local, self._event.spec.time_zone)

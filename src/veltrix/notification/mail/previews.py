@@ -349,7 +349,7 @@ class TemplatePreviews:
             ticket_count=2,
         )
         if kind is NoticeKind.DAY_MOVED:
-            variant = variant._replace(moved_from=event.spec.starts_local)
+            variant = variant._replace(moved_from=event.spec.planned_start)
         return PreparedTemplate(self.texts, event, variant, self.sender, custom, branding)
 
 

@@ -75,7 +75,7 @@ def with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedul
     span = slots_span(schedule)
     event_after_move = data.fact.event_after if variant.kind in _MOVE_NOTICES else None
     if not variant.day and has_only_cancelled_days(spec):
-        span = Day("", spec.starts_local, spec.ends_local)
+        span = Day("", spec.planned_start, spec.planned_end)
     return variant._replace(
         days=tuple(day.key for day in spec.coming_days(data.notice.created_ms)),
         ticket_days=spec.days if spec.days != data.event.spec.days else (),

@@ -417,7 +417,7 @@ def terms_fingerprint(spec: EventSpec) -> str:
     ticket types (`.key`)."""
     hashes = {
         "title": _hash_text(spec.title),
-        "when": _hash(spec.starts_local, spec.ends_local, spec.time_zone),
+        "when": _hash(spec.planned_start, spec.planned_end, spec.time_zone),
         "where": _hash_text(spec.venue),
         "description": _hash_text(spec.description),
     }

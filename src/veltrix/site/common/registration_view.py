@@ -771,7 +771,7 @@ class RegistrationViewBuilder:
                 spec, registration, order_of(registration), statement, deadline_ms, fmt
             )
         is_over = spec.has_ended(self._now_ms) or self._event.status is EventStatus.ENDED
-        starts = [occurrence.event.spec.starts_local for occurrence in self.summed_occurrences]
+        starts = [occurrence.event.spec.starts_ms() for occurrence in self.summed_occurrences]
         payer_note_key = "back_rest_to_payer" if statement.own_minor else "back_to_payer"
         return view._replace(
             transfer=transfer,

@@ -135,7 +135,7 @@ class SlotPicker:
     def _day_and_place(self, slot: Slot) -> str:
         spec, fmt = self._spec, self._fmt
         # The first ten characters of a local time are its date.
-        is_one_day = spec.starts_local[:10] == spec.ends_local[:10]
+        is_one_day = spec.planned_start[:10] == spec.planned_end[:10]
         day = "" if is_one_day else fmt.day(slot.starts_ms, spec.time_zone, weekday=True, short=True)
         return _joined(day, slot_place(slot, fmt.language))
 

@@ -182,7 +182,7 @@ class PublicEventListPages:
             note = draw_texts["listed"].format(time=draw.closes) if draw.is_open else draw_texts["running"]
         schedule = describe_event_days(event.spec, fmt)
         return ListedEvent(
-            starts=event.spec.starts_local,
+            starts=event.spec.planned_start,
             url=f"/e/{branding.alias or event.organizer}/{event.spec.slug}",
             title=page_view.title,
             when=postponed_text(fmt.language)

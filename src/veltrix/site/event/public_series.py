@@ -153,8 +153,8 @@ class PublicSeriesOperations:
             event.id,
             event.title,
             view.event.status,
-            event.starts_at,
-            event.ends_at,
+            event.planned_start,
+            event.planned_end,
             occupancy_of(view).free,
             f"{base_url}/e/{event.id}",
         )

@@ -194,7 +194,7 @@ def _validated_answers(
     if faults := [
         *check_texts("/seats/0/answers", answers),
         *check_answers(form, {}, [answers]),
-        *check_limits(form, access.cached_event.event.spec.starts_local, {}, [answers]),
+        *check_limits(form, access.cached_event.event.spec.planned_start, {}, [answers]),
     ]:
         raise invalid_body(*faults)
     return body.seats[0]

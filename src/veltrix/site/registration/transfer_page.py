@@ -300,7 +300,7 @@ def _build_transfer_body(
         raise invalid_body(parse_msgspec_error(str(error))) from None
     faults = [*check_contact("/contact", body.contact, private_domains)]
     faults += check_limits(
-        form, access.cached_event.event.spec.starts_local, registration_answers, [ticket_answers]
+        form, access.cached_event.event.spec.planned_start, registration_answers, [ticket_answers]
     )
     faults += check_answers(form.with_deferrable_files(), registration_answers, [ticket_answers], [type_keys])
     if faults:

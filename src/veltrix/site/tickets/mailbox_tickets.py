@@ -137,7 +137,7 @@ class MailboxTicketsOperations:
         if needs_code:
             url += f"?code={signer.mail_code(registration.id, registration.holder, registration.person)}"
         return MailboxRegistration(
-            spec.title.best(language), spec.starts_local, name, url, needs_code, undated=not spec.has_date()
+            spec.title.best(language), spec.planned_start, name, url, needs_code, undated=not spec.has_date()
         )
 
 
