@@ -80,6 +80,8 @@ def response(body):
         ({}, {"new": None}, {"body.new"}),
         ({"items": [1, 2]}, {"items": [2, 1]}, {"body.items[]"}),
         ("<h2>VAT</h2><p>19 %", "<h2>VAT</h2><p>7 %", {"body.VAT[]"}),
+        (f'<input value="{"a" * 32}">', f'<input value="{"b" * 32}">', set()),
+        (f'<input value="{"a" * 32}">', '<input value="">', {"body.top[]"}),
         ("<h2>VAT</h2><input checked>", "<h2>VAT</h2><input>", {"body.VAT[]"}),
     ],
 )

@@ -6,9 +6,10 @@ import re
 from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from functools import lru_cache
 from html import unescape
 from html.parser import HTMLParser
-from urllib.parse import parse_qsl, urljoin, urlsplit
+from urllib.parse import SplitResult, parse_qsl, urljoin, urlsplit
 
 import httpx
 
@@ -123,11 +124,19 @@ def internal_links(
     links: Iterable[str], page: str, host: str = "localhost:8080"
 ) -> Iterator[tuple[str, str]]:
     """Yield each same-site link with its source page, except links to the page's translations."""
+    page_path = urlsplit(page).path
     for link in links:
-        parts = urlsplit(urljoin(f"http://{host}{page}", link))
-        is_translation = parts.path == urlsplit(page).path and "lang=" in parts.query
+        # Most links are absolute paths, which repeat on every page.
+        parts, target = _resolved(f"http://{host}{'' if link.startswith('/') else page}", link)
+        is_translation = parts.path == page_path and "lang=" in parts.query
         if parts.netloc == host and not is_translation:
-            yield parts._replace(scheme="", netloc="", fragment="").geturl(), page
+            yield target, page
+
+
+@lru_cache(maxsize=2_000)
+def _resolved(base: str, link: str) -> tuple[SplitResult, str]:
+    parts = urlsplit(urljoin(base, link))
+    return parts, parts._replace(scheme="", netloc="", fragment="").geturl()
 
 
 _PLACEHOLDER = re.compile(r"\{[a-z_]*\}|%\(|\bNone\b(?! of)|\bUndefined\b|\bNaN\b|\[object ")

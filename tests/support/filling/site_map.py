@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from email import policy
 from email.parser import Parser
+from functools import lru_cache
 
 from tests.support.filling.platform import RemotePlatform
 
@@ -64,6 +65,9 @@ NOT_LINKED = {
 }
 """Pages that no page or mail leads to, and why."""
 
+MAIL_POLICY = policy.default.clone(header_factory=lru_cache(maxsize=1_000)(policy.default.header_factory))
+"""Reads mails like the default policy, which parses a header again at each access."""
+
 
 def start_paths(platform: RemotePlatform, reader: str) -> list[str]:
     """Return the pages that were recorded for a reader. An anonymous visitor also has the links in mails."""
@@ -82,6 +86,6 @@ def is_api(path: str) -> bool:
 def _mailed_paths(platform: RemotePlatform) -> Iterator[str]:
     """Yield the path of every link in the sent mails."""
     for _, text in sorted(platform.mails().items()):
-        mail = Parser(policy=policy.default).parsestr(text)
+        mail = Parser(policy=MAIL_POLICY).parsestr(text)
         body = mail.get_body(("plain",))
         yield from re.findall(rf"{re.escape(platform.public_url)}(/[^\s<>]+)", body.get_content())

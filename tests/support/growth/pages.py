@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection
+from functools import cache
 from urllib.parse import parse_qs, urlsplit
 
 import httpx
@@ -30,6 +31,7 @@ class PageSampler:
         self._skipped = skipped
         self._unreached = linked_routes(router)
         self._parameters = set[tuple[str, str]]()
+        self._parameters_of = cache(self._find_parameters)
         self._paths = set[str]()
         self._links = deque[tuple[httpx.AsyncClient, str]]()
 
@@ -50,7 +52,7 @@ class PageSampler:
                     continue
             await self._open(client, link)
 
-    def _parameters_of(self, link: str) -> set[tuple[str, str]]:
+    def _find_parameters(self, link: str) -> set[tuple[str, str]]:
         """Return (route, name) for each query parameter, and (route, "") for the route itself."""
         parts = urlsplit(link)
         route, values = self._router.find(parts.path)

@@ -22,19 +22,24 @@ def main() -> int:
     first = random.randrange(10**4, 10**9) if options.seed is None else options.seed
     count = options.count or (20 if options.seed is None else 1)
     runs = list(product(range(first, first + count), [options.twin] if options.twin else TWINS))
-    failed, started_s = 0, time.process_time()
+    failed, started_s = list[str](), time.process_time()
     for seed, name in runs:
+        story_started_s = time.process_time()
         try:
             failure = play_twin(TWINS[name], seed).failure(options.show)
         except Exception:  # the other stories go on
             failure = traceback.format_exc()
         gc.collect()
         gc.freeze()  # later collections skip the code and its caches
-        failed += bool(failure)
-        sys.stdout.write(f"{name} {seed}: FAILED\n{failure}\n" if failure else f"{name} {seed}: equal\n")
+        if failure:
+            failed.append(f"{name} {seed}")
+        verdict = f"FAILED\n{failure}" if failure else "equal"
+        sys.stdout.write(f"{name} {seed} ({time.process_time() - story_started_s:.1f} s): {verdict}\n")
         sys.stdout.flush()
     each_s = (time.process_time() - started_s) / len(runs)
-    sys.stdout.write(f"{len(runs)} stories, {failed} failed; {each_s:.1f} s of CPU each\n")
+    sys.stdout.write(
+        f"{len(runs)} stories, {each_s:.1f} s of CPU each; failed: {', '.join(failed) or 'none'}\n"
+    )
     return 1 if failed else 0
 
 

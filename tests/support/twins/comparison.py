@@ -24,6 +24,7 @@ _MASKS = {
     re.compile(r"^\d(-\d+(-\d+)?|\.\d+\.\d+)$"): "FACT",
     re.compile(r"^SEQUENCE:[1-9]\d*$"): "SEQUENCE:FACT",
 }
+_FORM_TOKEN = re.compile(rb' value="[0-9a-f]{32}"')
 _SORTED_BY_TIME = re.compile(
     r".*: GET (/v1/(audit-log|changes|facts|notices|registrations/\w+/history)|/console/(changes|webhooks))\b"
 )
@@ -59,7 +60,7 @@ def differences(
         one, other = firsts.get(label), seconds.get(label)
         if one is None or other is None:
             yield Difference(label, "", "", *(side.media_type if side else MISSING for side in (one, other)))
-        elif one != other:
+        elif one != other and _without_tokens(one) != _without_tokens(other):
             yield from _changes(
                 label, "", first_masks.masked(one.content()), second_masks.masked(other.content())
             )
@@ -71,6 +72,11 @@ def unexplained(found: Iterable[Difference], rows: Sequence[ExpectedChange]) -> 
 
 def unneeded(rows: Iterable[ExpectedChange], found: Sequence[Difference]) -> list[ExpectedChange]:
     return [row for row in rows if not any(map(row.explains, found))]
+
+
+def _without_tokens(output: Output) -> Output:
+    """Mask the tokens of forms early. Most pages differ in nothing else, and then need no parsing."""
+    return output._replace(body=_FORM_TOKEN.sub(b' value="TOKEN"', output.body))
 
 
 def _by_label(outputs: Iterable[Output], masks: Transcript) -> dict[str, Output]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import email
-import email.policy
 import json
 from email.parser import BytesHeaderParser
 from typing import Any, NamedTuple
@@ -11,6 +10,7 @@ from typing import Any, NamedTuple
 import httpx
 
 from tests.support.filling.crawl import Page
+from tests.support.filling.site_map import MAIL_POLICY
 from tests.support.released.contents import content_of
 from veltrix.ports.notification.channel import Mail, WebhookPost
 
@@ -20,7 +20,7 @@ _MAIL_HEADERS = ("from", "to", "reply-to", "subject")
 
 
 def subject_of(mail: Mail) -> str:
-    return str(BytesHeaderParser(policy=email.policy.default).parsebytes(mail.content)["subject"])
+    return str(BytesHeaderParser(policy=MAIL_POLICY).parsebytes(mail.content)["subject"])
 
 
 class Output(NamedTuple):
@@ -96,7 +96,7 @@ def _content(media_type: str, body: bytes) -> Any:
 
 
 def _mail(content: bytes) -> dict[str, Any]:
-    message = email.message_from_bytes(content, policy=email.policy.default)
+    message = email.message_from_bytes(content, policy=MAIL_POLICY)
     parts = [
         {
             "name": part.get_filename(),

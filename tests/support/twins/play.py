@@ -9,6 +9,7 @@ from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
+from tests.support.engines import scratch
 from tests.support.money_stories.steps import Action, Chooser, Step
 from tests.support.money_stories.story import ACTIONS, Story, play_step, random_steps, setup_of
 from tests.support.released.stored import Difference
@@ -59,7 +60,7 @@ def _run(
         async with storage(directory), installation.running():
             return await _play(installation, seed, steps), installation.outputs
 
-    with TemporaryDirectory() as directory, twin_environment(seed) as loop:
+    with TemporaryDirectory(dir=scratch()) as directory, twin_environment(seed) as loop:
         return loop.run_until_complete(run(Path(directory)))
 
 

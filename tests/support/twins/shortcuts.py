@@ -9,12 +9,22 @@ from functools import cache, lru_cache, partialmethod
 from io import BytesIO
 from unittest.mock import patch
 
+import httpx
+from httpx._urlparse import urlparse
+
 from tests.support.growth.installation import connect_without_fsync
 from veltrix.adapters.sqlite.database import Database
 from veltrix.kit.page_files import template_environment
 from veltrix.ports.isolation import Task
 
 _shared_templates = cache(template_environment)
+_parsed_url = lru_cache(maxsize=5_000)(urlparse)
+_extract_cookies = httpx.Cookies.extract_cookies
+
+
+def _extract_new_cookies(cookies: httpx.Cookies, response: httpx.Response) -> None:
+    if "set-cookie" in response.headers:
+        _extract_cookies(cookies, response)
 
 
 @lru_cache(maxsize=200)
@@ -36,6 +46,8 @@ def shortcuts() -> Iterator[None]:
             patch.object(Database, "connect", partialmethod(connect_without_fsync, Database.connect)),
             patch("veltrix.adapters.isolation.processes.Processes.run", _run_once),
             patch("veltrix.kit.page_files.template_environment", _shared_templates),
+            patch("httpx._urls.urlparse", _parsed_url),
+            patch.object(httpx.Cookies, "extract_cookies", _extract_new_cookies),
         ):
             yield
     finally:
