@@ -261,6 +261,9 @@ VISITS_CORRECTED: Final = "card_corrected"
 WITHDRAWN: Final = "withdrawn"
 """The reason of a cancellation by which somebody withdrew from the contract, as the law allows."""
 
+GIFT_WITHDRAWN: Final = "gift_withdrawn"
+"""The reason of a cancellation by which the giver of a pass withdrew from its purchase."""
+
 PAID_AFTER_EVENT_CANCELLED: Final = "called_off"
 """The reason of a confirmation caused by a payment for an already cancelled event. No tickets are mailed."""
 

@@ -20,6 +20,7 @@ from zoneinfo import ZoneInfo
 from msgspec import UNSET
 
 from veltrix.domain import limits
+from veltrix.domain.commands import Withdraw
 from veltrix.domain.events.event import EventSpec, PassTerms
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.money.refunds import (
@@ -124,6 +125,15 @@ def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
     return _end_of_day_ms(date(year, month_index + 1, day), spec.time_zone)
 
 
+def extended_pass(spec: EventSpec, registration: Registration, at_ms: int) -> Pass:
+    """Return the state of the passes, valid at least to the end of this time's day."""
+    state, until_ms = (
+        pass_state(registration),
+        _end_of_day_ms(_local_date(at_ms, spec.time_zone), spec.time_zone),
+    )
+    return replace(state, until_ms=until_ms) if until_ms > valid_until_ms(spec, registration) else state
+
+
 def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]:
     """The period of service for an invoice, in local time: the event, a late joiner's days, or the validity
     of a pass."""
@@ -151,6 +161,10 @@ def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bo
     return has_active_pass and now_ms < withdrawal_ends_ms(spec, registration)
 
 
+def giver_may_withdraw(spec: EventSpec, gift: Registration, now_ms: int) -> bool:
+    return may_withdraw(spec, gift, now_ms) and not pass_state(gift).uses
+
+
 def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tuple[Ticket, ...]:
     """Return the tickets with their withdrawal fees: the price of the used visits, up to the amount paid."""
     used_visits = len(pass_state(registration).uses)
@@ -169,13 +183,11 @@ def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tup
     return tuple(tickets)
 
 
-def apply_withdrawal(spec: EventSpec, after: Registration, now_ms: int, admitted: tuple[str, ...]) -> None:
-    """Update the withdrawn registration `after` in place, charging only for visits that took place.
-
-    These are the visits that have begun, and those whose ids are in `admitted` because of an early check-in.
-    """
+def apply_withdrawal(spec: EventSpec, after: Registration, now_ms: int, command: Withdraw) -> None:
+    """Update the withdrawn registration `after` in place, charging only for visits that took place."""
     state = pass_state(after)
-    uses = tuple(use for use in state.uses if use.starts_ms <= now_ms or use.id in admitted)
+    begun = {use.id for use in state.uses if use.starts_ms <= now_ms}.difference(command.upcoming or ())
+    uses = tuple(use for use in state.uses if use.id in begun or use.id in (command.admitted or ()))
     if uses != state.uses:
         after.card = replace(state, uses=uses)
     after.seats = with_used_visits_charged(spec, after)

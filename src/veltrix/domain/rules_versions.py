@@ -44,8 +44,10 @@ from veltrix.domain.commands import (
     RemoveAttendee,
     RestoreVat,
     ReturnMoney,
+    ReturnVisit,
     ReversePayment,
     SettleAccount,
+    Withdraw,
 )
 from veltrix.domain.draws.model import Draw
 from veltrix.domain.events.event import (
@@ -128,6 +130,8 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     ReversePayment: {"device": 12},
     RecordRefund: {"device": 12, "only_seats": 12},
     BeginRefund: {"external": 12},
+    ReturnVisit: {"usable_until_ms": 15},
+    Withdraw: {"upcoming": 15, "by_giver": 15},
     ReturnMoney: {"from_day": 12, "elsewhere": 12, "unused": 13},
     Register: {
         "covered_minor": 12,
@@ -140,7 +144,13 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     },
     TicketType: {"valid_days": 12, "withdrawn": 13, "admits": 13},
     Discount: {"skips_groups": Since.CODES_SKIP_GROUPS},
-    JoinOccurrence: {"discounts": 13, "terms": 13, "test_payments": 13, "shared_deadline_ms": 14},
+    JoinOccurrence: {
+        "discounts": 13,
+        "terms": 13,
+        "test_payments": 13,
+        "shared_deadline_ms": 14,
+        "ticket_terms": 15,
+    },
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12, "whole_category": 15},
     ProgrammeItem: {"slots": 12, "next_date": 13},
@@ -213,6 +223,7 @@ class Fix(Enum):
     EXTENSION_FOLLOWS_SLOTS = 15, "events that get their own times back when outer slots are gone"
     PRIVATE_GROUPS = 15, "groups that keep a private slot's smallest size, and move together"
     ONE_NOTICE = 15, "one mail when several tickets of an order are cancelled or moved"
+    PASSES_OUTLAST_BREAKS = 15, "sales of passes that resume with new dates"
     VAT_KEEPS_SPLIT = 15, "VAT corrections that keep the split of earlier sales"
 
     def __init__(self, since: int, summary: str) -> None:

@@ -33,7 +33,7 @@ from veltrix.domain.accounts.account import (
     Refund,
     RefundStatus,
 )
-from veltrix.domain.commands import ReturnMoney
+from veltrix.domain.commands import ReturnMoney, Withdraw
 from veltrix.domain.events.event import Event, EventStatus, TicketType
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.allocation import is_undecided, settle
@@ -536,13 +536,11 @@ def if_moved(
     return after
 
 
-def if_withdrawn(
-    event: Event, registration: Registration, now_ms: int, admitted: tuple[str, ...]
-) -> Registration:
+def if_withdrawn(event: Event, registration: Registration, now_ms: int, command: Withdraw) -> Registration:
     """Return the registration as it would be if the buyer withdrew from buying its multi-visit passes."""
     after = _settled_copy(event, registration)
     after.status = RegistrationStatus.CANCELLED
-    apply_withdrawal(event.spec, after, now_ms, admitted)
+    apply_withdrawal(event.spec, after, now_ms, command)
     settle(event, after)
     return after
 

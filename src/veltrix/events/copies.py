@@ -84,20 +84,22 @@ def body_of_spec(
     return copy_request_body(msgspec.to_builtins(event_out(event, "", full=True, hashes=hashes)), codes)
 
 
-def moved_copy(spec: EventSpec, starts_at: str, ends_at: str) -> EventSpec:
+def moved_copy(spec: EventSpec, starts_at: str, ends_at: str, zone: str = "") -> EventSpec:
     """Return a copy's settings. A programme that would begin before the first day keeps its times."""
     try:
-        return rescheduled(spec, starts_at, ends_at, now_ms=None)
+        return rescheduled(spec, starts_at, ends_at, now_ms=None, zone=zone)
     except ValueError:
-        moved = rescheduled(replace(spec, programme=()), starts_at, ends_at, now_ms=None)
+        moved = rescheduled(replace(spec, programme=()), starts_at, ends_at, now_ms=None, zone=zone)
         return replace(moved, programme=spec.programme)
 
 
-def moved_body(body: Mapping[str, Any], starts_at: str, ends_at: str | None = None) -> dict[str, Any]:
+def moved_body(
+    body: Mapping[str, Any], starts_at: str, ends_at: str | None = None, zone: str = ""
+) -> dict[str, Any]:
     """Return the request body at a new time. Raises like `rescheduled`."""
     spec = spec_of_body(body)
     _, default_end = shifted_times(spec, time_between(spec.starts_local, starts_at), spec.time_zone)
-    return body_of_spec(moved_copy(spec, starts_at, ends_at or default_end))
+    return body_of_spec(moved_copy(spec, starts_at, ends_at or default_end, zone))
 
 
 def without_cancellations(event: Mapping[str, Any]) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 import msgspec
 from msgspec import UNSET
@@ -189,13 +189,6 @@ def _status_operation(name: str, summary: str, *problems: str) -> Operation:
     )
 
 
-class OccurrenceListener(Protocol):
-    """Implemented by `series.occurrence_generator`."""
-
-    async def on_occurrence_changed(self, event: Event) -> None:
-        """Called after an event was changed, opened or cancelled; it may be an occurrence of a series."""
-
-
 class EventOperations:
     def __init__(
         self,
@@ -205,7 +198,6 @@ class EventOperations:
         event_cache: EventCache,
         submitter: CommandSubmitter,
         series_reader: SeriesReader,
-        occurrences: OccurrenceListener,
         records: EventRecords,
         helper_links: HelperLinks,
     ) -> None:
@@ -218,7 +210,6 @@ class EventOperations:
         self._event_cache = event_cache
         self._submitter = submitter
         self._series_reader = series_reader
-        self._occurrences = occurrences
         self._records = records
         self._slot_lists = SlotLists()
 
@@ -402,11 +393,7 @@ class EventOperations:
             request, cached_event, view, patch, versions_form=route != _CHANGE_ROUTE
         )
         envelope = self._submitter.envelope(identity, cached_event, command, content)
-        response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
-        # Notify the series, unless the series itself made this request.
-        if event.spec.series is not None and request.series is None:
-            await self._occurrences.on_occurrence_changed(replace(event, spec=command.spec))
-        return response
+        return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
     async def _change_command(
         self,
@@ -468,12 +455,7 @@ class EventOperations:
 
     @_status_operation("open", "Open or reopen registration", Refusal.EVENT_POSTPONED)
     async def open(self, request: HttpRequest) -> JsonResponse[EventOut]:
-        response = await self._submit_action(request, "open", OpenEvent())
-        if response.status == 200:
-            await self._occurrences.on_occurrence_changed(
-                (await load_own_event(self._event_cache, request)).event
-            )
-        return response
+        return await self._submit_action(request, "open", OpenEvent())
 
     @_status_operation("close", "Close registration")
     async def close(self, request: HttpRequest) -> JsonResponse[EventOut]:
@@ -484,10 +466,7 @@ class EventOperations:
         event = (await load_own_event(self._event_cache, request)).event
         if await has_ended_finally(self._queries, event, self._clock.now_ms()):
             raise Problem(Refusal.EVENT_ENDED)
-        response = await self._submit_action(request, "cancel", CancelEvent())
-        if response.status == 200:
-            await self._occurrences.on_occurrence_changed(replace(event, status=EventStatus.CANCELLED))
-        return response
+        return await self._submit_action(request, "cancel", CancelEvent())
 
     @Operation(
         "POST",

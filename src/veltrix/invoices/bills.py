@@ -65,7 +65,10 @@ _DATE_CHARS: Final = len("2031-03-18")
 class Bill:
     """The current charges and the issued documents of one order."""
 
-    def __init__(self, order: str, parts: OrderParts, *, has_journal: bool, names_slots: bool) -> None:
+    def __init__(
+        self, order: str, parts: OrderParts, *, has_journal: bool, names_slots: bool, marks_undated: bool
+    ) -> None:
+        self._marks_undated = marks_undated
         self._names_slots = names_slots
         self.order = order
         self.parts = parts
@@ -330,6 +333,7 @@ class Bill:
             line,
             seats=tuple(part.numbers[number] for number in line.seats),
             day=UNSET if event.id == self.cached_event.event.id else event.spec.planned_start[:_DATE_CHARS],
+            undated=(self._marks_undated and not event.spec.has_date()) or UNSET,
             event=event.id if self.has_journal else UNSET,
         )
 
@@ -361,6 +365,7 @@ class Bills:
             parts,
             has_journal=await self._gateway.has_journal(partition),
             names_slots=await self._gateway.has_rules(partition, Fix.INVOICES_NAME_SLOTS.since),
+            marks_undated=await self._gateway.has_rules(partition, Fix.UNKNOWN_TIMES.since),
         )
 
     async def is_invoiced_elsewhere(self, registration: Registration) -> bool:

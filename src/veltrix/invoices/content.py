@@ -32,7 +32,7 @@ from veltrix.domain.orders.registration import (
     Registration,
 )
 from veltrix.encoding.encryption import DecryptionError, decrypt_content
-from veltrix.formatting.formats import format_day, local_day
+from veltrix.formatting.formats import abandoned_text, format_day, local_day
 from veltrix.formatting.locales import format_month
 from veltrix.formatting.postal_addresses import PostalAddress, needs_postcode
 from veltrix.observability.logging import get_logger
@@ -314,7 +314,8 @@ def title_of(line: InvoiceLine, texts: InvoiceTexts, language: str) -> str:
     """Return a line's title, with its date if it has one, and marked as a fee if the money was retained."""
     title = line.title
     if day := line.slot_day or line.day:
-        title = f"{title}, {day_of(day, texts, language)}"
+        shown = day_of(day, texts, language)
+        title = f"{title}, {abandoned_text(shown, language) if line.undated else shown}"
     if not line.kept:
         return title
     # The fee is for a change to a cheaper ticket, for a cancellation whose refund the organizer has yet to

@@ -36,6 +36,7 @@ class ReactionName(StrEnum):
 
     REFUNDS = "refunds"
     LOST_CHECKOUTS = "lost_checkouts"
+    SERIES = "series"
     VISITS = "visits"
     WALLET_PASSES = "wallet_passes"
     INVITATIONS = "invitations"

@@ -44,6 +44,7 @@ class WorkKind(StrEnum):
     INVITATION = "invitation"
     BOUNCES = "bounces"
     SERIES = "series"
+    SERIES_REPAIR = "series_repair"
     ANSWER_FILE = "answer_file"
     CONSENT = "consent"
     REACTION = "reaction"
@@ -72,6 +73,7 @@ DOCUMENT_KINDS: Final = {
     WorkKind.ANSWER_FILE: "answer_file",
     WorkKind.REACTION: "reaction_backlog",
     WorkKind.SERIES: "series",
+    WorkKind.SERIES_REPAIR: "series_repair",
     WorkKind.WALLET_PASS: "wallet-pass",
 }
 """The document kind of each kind of work.

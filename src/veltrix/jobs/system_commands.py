@@ -18,6 +18,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import REGISTRATION, command_id, partition_of
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.bridge.versions import required_rules
+from veltrix.domain.rules_versions import Fix
 from veltrix.ports.system import Clock
 from veltrix.registrations.attendee_lookup import small_batches
 from veltrix.web.problems import Problem
@@ -82,6 +83,9 @@ class SystemCommands:
     async def can_decide(self, cached_event: CachedEvent, command: Command) -> bool:
         """Return whether the partition's current rules version supports the command."""
         return await self._gateway.has_rules(cached_event.partition, required_rules(command))
+
+    async def has_fix(self, cached_event: CachedEvent, fix: Fix) -> bool:
+        return await self._gateway.has_rules(cached_event.partition, fix.since)
 
     async def submit_named(
         self, cached_event: CachedEvent, command: Command, purpose: str, name: str, version: int | None = None

@@ -37,6 +37,7 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.actions import RegistrationOperations
+from veltrix.schemas.event_times import LocalStart
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
 from veltrix.web.authorization import Audience
@@ -51,7 +52,7 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest
 
 
-class DateTogetherOut(msgspec.Struct):
+class DateTogetherOut(msgspec.Struct, LocalStart):
     """One date of a booking. `due_minor` is negative if a refund is owed. `link` is only returned to callers
     who use the link of another date."""
 
@@ -65,6 +66,7 @@ class DateTogetherOut(msgspec.Struct):
     called_off: bool
     over: bool
     link: str | UnsetType = UNSET
+    undated: bool | UnsetType = UNSET
 
 
 class DatesRefundOut(msgspec.Struct):
@@ -307,6 +309,7 @@ class BookingPaymentOperations:
             total_minor=booked.statement.total_minor,
             due_minor=booked.due_minor,
             called_off=booked.is_event_cancelled,
+            undated=not spec.has_date() or UNSET,
             over=spec.has_ended(self._clock.now_ms()),
             link=self._signer.link(registration.id, registration.holder) if with_link else UNSET,
         )

@@ -152,15 +152,15 @@ class PrintDesigns:
 
     async def find(self, event: Event) -> PrintDesign:
         """Return the event's own design, else the organizer's, else the built-in default."""
-        event_design = await self._load(event.organizer, event.id)
+        event_design = await self.own_design(event)
         return event_design or await self._load(event.organizer, _DEFAULT_RECORD_ID) or PrintDesign()
 
-    async def copy(self, source: Event, target: Event) -> None:
-        if design := await self._load(source.organizer, source.id):
-            now_ms = self._clock.now_ms()
-            await self._records.add(
-                self._records.new(target.organizer, target.id, design, now_ms, event=target.id)
-            )
+    async def own_design(self, event: Event) -> PrintDesign | None:
+        return await self._load(event.organizer, event.id)
+
+    async def add(self, event: Event, design: PrintDesign) -> None:
+        now_ms = self._clock.now_ms()
+        await self._records.add(self._records.new(event.organizer, event.id, design, now_ms, event=event.id))
 
     async def _load(self, organizer: str, record_id: str) -> PrintDesign | None:
         record = await self._records.get(organizer, record_id)

@@ -47,3 +47,17 @@ class EventTimes(PlannedPeriodOut):
         """The local start that a new date replaces: that of the first day which was not held."""
         days = (day for day in self.days if not day.cancelled and day.key not in (self.held_days or ()))
         return next((day.starts_at for day in days), self.starts_at)
+
+
+class LocalStart:
+    """The start of a response that names no time zone."""
+
+    __slots__ = ()
+    starts_at: str
+    undated: bool | UnsetType
+
+    @property
+    def start(self) -> EventTime:
+        """The local start, to be formatted in the zone UTC."""
+        at_ms = instant_ms(self.starts_at, "UTC")
+        return UnknownTime(at_ms) if self.undated else at_ms

@@ -22,7 +22,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event, EventStatus, SeriesMembership, Text
+from veltrix.domain.events.event import EventStatus, SeriesMembership, Text
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind
 from veltrix.jobs.api_requests import JobApiClient
@@ -30,7 +30,7 @@ from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.steps import NextStep, Step
-from veltrix.organizers.record_copies import RecordCopier
+from veltrix.organizers.record_copies import EventRecords, RecordCopier
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import EventView, Filter
 from veltrix.ports.registration import Ports
@@ -45,7 +45,8 @@ from veltrix.schemas.recurrence import (
     shift_local_time,
 )
 from veltrix.series.occupancy import is_underbooked
-from veltrix.series.occurrence_settings import planned_body
+from veltrix.series.occurrence_records import series_records
+from veltrix.series.occurrence_settings import planned_body, with_open_slots
 from veltrix.series.records import KIND, Occurrence, Series, SeriesStore, spec_fingerprint
 from veltrix.web.problems import Problem
 
@@ -148,7 +149,7 @@ class OccurrenceGenerator:
         retries: Retries,
         copier: RecordCopier,
     ) -> None:
-        self._copier = copier
+        self.copier = copier
         self.store = self._store = store
         self._queries = ports.queries
         self._clock = ports.clock
@@ -243,21 +244,6 @@ class OccurrenceGenerator:
             series, warned=[*series.warned, *underbooked][-limits.SERIES_DATES_MAX :]
         )
 
-    async def on_occurrence_changed(self, event: Event) -> None:
-        """Store an occurrence's new start or its cancellation in the series. Then sync the pass sale, which
-        is also needed after the occurrence was opened."""
-        series = event.spec.series
-        record = None if series is None else await self._store.records.get(event.organizer, series.id)
-        occurrence = None if record is None else record.value.occurrence_of(event.id)
-        if record is None or occurrence is None:
-            return
-        if occurrence.synced_with(event) != occurrence:
-            await self.update_occurrence(
-                event.organizer, record.id, occurrence.number, lambda stored: stored.synced_with(event)
-            )
-            record = await self._store.find(event.organizer, record.id)
-        await self.sync_passes(record)
-
     async def update_occurrence(
         self, organizer: str, series_id: str, number: int, change: Callable[[Occurrence], Occurrence]
     ) -> None:
@@ -289,8 +275,9 @@ class OccurrenceGenerator:
         # Pause this background job while the system is busy.
         await context.throttle()
         batch = pending[: min(limits.SERIES_CHUNK, self._jobs.max_concurrent_requests)]
+        records = await series_records(self._queries, self.copier, series) if batch else {}
         attempted = await asyncio.gather(
-            *(self._materialize(context, series_id, series, occurrence) for occurrence in batch)
+            *(self._materialize(context, series, occurrence, records) for occurrence in batch)
         )
         for occurrence in attempted:
             context.count("refused" if occurrence.problem else "done")
@@ -392,9 +379,11 @@ class OccurrenceGenerator:
         is_complete = last and not any(occurrence.problem for occurrence in created)
         due_ms = self._clock.now_ms() if is_complete else None
         await self._store.update(organizer, series_id, change, due_ms)
+        # Until now, the reaction to a change of these events could not find their occurrences.
+        await self._store.refresh_dates(organizer, series_id, *(occurrence.event for occurrence in created))
 
     async def _materialize(
-        self, context: _Context, series_id: str, series: Series, occurrence: Occurrence
+        self, context: _Context, series: Series, occurrence: Occurrence, records: EventRecords
     ) -> Occurrence:
         """Create the occurrence's event, or attach an existing event to the series.
 
@@ -402,15 +391,16 @@ class OccurrenceGenerator:
         the code of a permanent error.
         """
         try:
-            event_id = occurrence.event or await self._create_event(context, series_id, series, occurrence)
+            event_id = occurrence.event or await self._create_event(context, series, occurrence, records)
             if occurrence.event:
-                await self._adopt_event(context, series_id, occurrence)
+                await self._adopt_event(context, context.params.series, occurrence)
             view = await self._queries.event(event_id)
             if view is None:
                 return Occurrence(occurrence.number, occurrence.at, event_id, "-", moved=occurrence.moved)
-            spec = view.event.spec
-            return Occurrence(occurrence.number, occurrence.at, event_id, spec_fingerprint(spec)).with_start(
-                spec.starts_local
+            # The slots that the first event has cancelled are an edit of its own.
+            spec = with_open_slots(view.event.spec) if occurrence.event else view.event.spec
+            return Occurrence(occurrence.number, occurrence.at, event_id, spec_fingerprint(spec)).synced_with(
+                view.event
             )
         except Problem as problem:
             if problem.is_retryable:
@@ -426,10 +416,11 @@ class OccurrenceGenerator:
         )
 
     async def _create_event(
-        self, context: _Context, series_id: str, series: Series, occurrence: Occurrence
+        self, context: _Context, series: Series, occurrence: Occurrence, records: EventRecords
     ) -> str:
         """Create the event and return its id. Its slug ends with the day, plus a number if that slug is
         taken."""
+        series_id = context.params.series
         body = occurrence_body(series, occurrence.at)
         key_prefix = f"{series_id}-{occurrence.number}"
         slug = body["slug"]
@@ -457,24 +448,13 @@ class OccurrenceGenerator:
                 event_id = unsaved_event_id
             branding = StoredBranding(same_as=series_id)
             await self._brandings.save(context.organizer, event_id, branding)
-            await self._copy_records(context, series, occurrence, event_id)
+            await self.copier.add(context.key, records, event_id)
             if series.open:
                 await self._requests.send(
                     context, "POST", f"/v1/events/{event_id}/open", dedup_key=f"{key_prefix}-open"
                 )
             return event_id
         raise Problem("slug_taken")
-
-    async def _copy_records(
-        self, context: _Context, series: Series, occurrence: Occurrence, event_id: str
-    ) -> None:
-        """Copy the print design and scheduled messages of the previous occurrence to the new event."""
-        others = [other for other in series.dates if other.event and other.at != occurrence.at]
-        if not others:
-            return
-        # Take the latest earlier occurrence or, if none is earlier, the latest of all.
-        previous = max(others, key=lambda other: (other.at < occurrence.at, other.at))
-        await self._copier.copy(context.key, previous.event, event_id)
 
     async def _find_unsaved_event(
         self, organizer: str, slug: str, series_id: str, series: Series
@@ -505,7 +485,7 @@ class OccurrenceGenerator:
             (
                 occurrence
                 for occurrence in active_occurrences(series, now_ms)
-                if occurrence.number not in series.warned
+                if occurrence.number not in series.warned and not occurrence.undated
             ),
             None,
         )
@@ -547,10 +527,10 @@ def template_title(template: Mapping[str, Any]) -> Any:
 
 
 def upcoming_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
-    """The occurrences that have not started yet, ordered by their actual start."""
+    """The occurrences that have not started yet, including postponed ones, ordered by their start."""
     now = f"{series_local_now(series, now_ms):{LOCAL_TIME_FORMAT}}"
     return sorted(
-        (occurrence for occurrence in series.dates if occurrence.starts >= now),
+        (occurrence for occurrence in series.dates if occurrence.is_upcoming_at(now)),
         key=lambda occurrence: occurrence.starts,
     )
 

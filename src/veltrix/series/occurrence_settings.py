@@ -46,6 +46,15 @@ def shifted_body(body: Mapping[str, Any], offset: timedelta) -> dict[str, Any]:
     return body_of_spec(replace(moved, ends_local=ends, programme=tuple(programme)))
 
 
+def with_open_slots(spec: EventSpec) -> EventSpec:
+    """Return the settings with all cancelled slots restored."""
+    items = (
+        replace(item, slots=replace(item.slots, closed=item.slots.surplus)) if item.slots else item
+        for item in spec.programme
+    )
+    return replace(spec, programme=tuple(items))
+
+
 def _shifted_template(series: Series, planned_start: str) -> dict[str, Any]:
     return shifted_body(series.template, time_between(series.model, planned_start))
 

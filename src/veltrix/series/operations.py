@@ -33,6 +33,7 @@ from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
 from veltrix.schemas.recurrence import Recurrence, is_finite, is_supported_by_0_7, validate_recurrence
 from veltrix.series.occurrence_generator import OccurrenceGenerator, unscheduled_occurrences
+from veltrix.series.occurrence_settings import with_open_slots
 from veltrix.series.records import Occurrence, Series
 from veltrix.series.schemas import (
     SeriesDatePage,
@@ -155,7 +156,7 @@ class SeriesOperations:
         await self._require_recurrence_support(recurrence)
         hashes = (await self._event_cache.find(event.id)).hashes
         series = Series(
-            template=body_of_spec(spec, hashes, body.codes),
+            template=body_of_spec(with_open_slots(spec), hashes, body.codes),
             model=recurrence.starts,  # the start of the occurrence that the template describes
             calendar=recurrence,
             dates=[Occurrence(number=0, at=recurrence.starts, event=event.id)],
@@ -165,10 +166,12 @@ class SeriesOperations:
             warn=body.warn,
             only_together=body.only_together,
             unannounced=[(ChangeKind.SERIES_CREATED, "")],  # webhooks to send, as (kind, deduplication key)
+            first_records=list(await self._generator.copier.records_of(event)),
         )
         now_ms = self._clock.now_ms()
         brandings = self._brandings
         await brandings.save(organizer, series_id, await brandings.stored(organizer, event.id))
+        await self._store.slugs.register(organizer, series_id)
         record = self._store.records.new(organizer, series_id, series, now_ms, due_ms=now_ms)
         (added,) = await self._store.records.add(record)
         # Otherwise, a concurrent repeat of this request has stored the series and reconciles it.
@@ -325,7 +328,8 @@ class SeriesOperations:
         "listSeriesDates",
         "List the dates of a series",
         EVENTS,
-        "Includes seat availability. Sorted by start time.",
+        "Includes seat availability. Sorted by start time. For `from` and `to`, a postponed date comes "
+        "after every day.",
         scope=Scope.READ,
         filters_by_event=True,
         query=(_FROM, _TO, CURSOR, LIMIT),
@@ -342,13 +346,12 @@ class SeriesOperations:
                 raise invalid_query(name, "no_day")
         cursor_position = parse_cursor(query, "series-dates", record.id, str) or ""
         # Local times are compared as text, and "T99" sorts after every time of the last day.
-        earliest = query.get("from", "")
-        latest = query.get("to", "9999") + "T99"
         matching = sorted(
             (position, occurrence)
             for occurrence in series.dates
-            if earliest <= occurrence.starts < latest
-            and (position := f"{occurrence.starts} {occurrence.number:09}") > cursor_position
+            if "from" not in query or occurrence.is_upcoming_at(query["from"])
+            if "to" not in query or not occurrence.is_upcoming_at(query["to"] + "T99")
+            if (position := f"{occurrence.starts} {occurrence.number:09}") > cursor_position
         )
         page = matching[:limit]
         next_cursor = encode_cursor("series-dates", record.id, page[-1][0]) if len(matching) > limit else None

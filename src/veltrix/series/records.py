@@ -22,7 +22,8 @@ from msgspec import Meta
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
-from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.events.local_times import instant_ms, local_time
+from veltrix.domain.events.times import EventTime, UnknownTime
 from veltrix.domain.identifiers import SERIES, is_id
 from veltrix.encoding.change_webhooks import ChangeKind
 from veltrix.encoding.wire import encode_spec
@@ -32,6 +33,7 @@ from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.recurrence import Recurrence
+from veltrix.series.passes.records import PassSaleStore
 from veltrix.series.slugs import SeriesSlugs
 from veltrix.web.problems import Problem
 
@@ -39,7 +41,7 @@ KIND: Final = "series"
 
 
 class Occurrence(msgspec.Struct, array_like=True):
-    """One occurrence of a series."""
+    """One occurrence of a series. `DateFollower` copies `moved`, `cancelled` and `undated` from its event."""
 
     number: int
     """A number that is never reused within the series, so that no event is created twice."""
@@ -56,11 +58,21 @@ class Occurrence(msgspec.Struct, array_like=True):
     left_out: str = ""
     """The event's former status, if it was removed from the recurrence but kept for its registrations."""
     cancelled: bool = False
+    undated: bool = False
+    """Whether the event was postponed and has got no new date."""
 
     @property
     def starts(self) -> str:
-        """The actual local start time."""
+        """The stored local start, which may be abandoned. It serves to sort, like `planned_start_ms`."""
         return self.moved or self.at
+
+    def starts_ms(self, zone: str) -> EventTime:
+        at_ms = instant_ms(self.starts, zone)
+        return UnknownTime(at_ms) if self.undated else at_ms
+
+    def is_upcoming_at(self, local: str) -> bool:
+        """Whether the start is not before this time. A postponed date is upcoming until it is cancelled."""
+        return not self.cancelled if self.undated else self.starts >= local
 
     def with_start(self, starts_local: str) -> Occurrence:
         """A copy with this actual local start time."""
@@ -70,8 +82,11 @@ class Occurrence(msgspec.Struct, array_like=True):
 
     def synced_with(self, event: Event) -> Occurrence:
         """A copy with the event's current start time and cancellation state."""
-        cancelled = self.cancelled or event.status is EventStatus.CANCELLED
-        return msgspec.structs.replace(self.with_start(event.spec.starts_local), cancelled=cancelled)
+        return msgspec.structs.replace(
+            self.with_start(event.spec.starts_local),
+            cancelled=event.status is EventStatus.CANCELLED,
+            undated=not event.spec.has_date(),
+        )
 
 
 class Warn(msgspec.Struct, forbid_unknown_fields=True):
@@ -89,7 +104,7 @@ class PassSaleSettings(msgspec.Struct):
     tickets: dict[str, dict[str, Any]]
     """The price and VAT of each ticket type, by key."""
     last: str
-    """The local start time of the last occurrence; empty for an endless series."""
+    """The local start time of the last occurrence; empty if that is not known."""
     on_sale: bool
     locked: list[str] = []
     """The keys of the ticket types that require an access code."""
@@ -127,6 +142,8 @@ class Series(msgspec.Struct):
     unannounced: list[tuple[ChangeKind, str]] = []
     """The changes whose webhooks are not queued yet, each with a deduplication key."""
     slug: str = ""
+    first_records: list[str] = []
+    """The fingerprints of the messages and the design that the first event had when it was repeated."""
 
     @property
     def zone(self) -> str:
@@ -161,6 +178,16 @@ class Series(msgspec.Struct):
         title = title_by_key.get(key)
         return None if title is None or len(title_by_key) == 1 else Text(title["default"], title["values"])
 
+    def next_start_ms(self, after_ms: int) -> int | None:
+        """Return the first known start after this time, without cancelled and excluded occurrences."""
+        after = local_time(after_ms, self.zone)
+        starts = [
+            date.starts
+            for date in self.dates
+            if date.starts > after and not (date.undated or date.cancelled or date.left_out)
+        ]
+        return instant_ms(min(starts), self.zone) if starts else None
+
     def occurrence_of(self, event_id: str) -> Occurrence | None:
         return next((occurrence for occurrence in self.dates if occurrence.event == event_id), None)
 
@@ -183,6 +210,7 @@ class SeriesStore:
         self._cache = RecordCache(self.records, ports.clock, _NO_SERIES, on_error=_READ_FAILED)
         self._ports = ports
         self.slugs = SeriesSlugs(ports, signer)
+        self.pass_sales = PassSaleStore(ports, signer)
 
     async def find(self, organizer: str, series_id: str) -> Record[Series]:
         """An organizer's series. Raises `Problem` unknown_series."""
@@ -224,7 +252,7 @@ class SeriesStore:
             self._ports.clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS, "UTC"
         ).isoformat()
         return await self.records.load_current(
-            organizer, lambda series: any(date.starts >= oldest_day for date in series.value.dates)
+            organizer, lambda series: any(date.is_upcoming_at(oldest_day) for date in series.value.dates)
         )
 
     async def events_of(self, organizer: str, series_id: str) -> list[str]:
@@ -279,6 +307,27 @@ class SeriesStore:
     async def is_sold_individually(self, event: Event) -> bool:
         """Whether the public can book or cancel the event alone."""
         return event.spec.series is None or await self.first_of_course(event) is None
+
+    async def with_current_dates(self, series: Series, *event_ids: str) -> Series:
+        """Return the series with the current state of these events, which the reaction may not have seen."""
+        views = {event_id: await self._ports.queries.event(event_id) for event_id in event_ids if event_id}
+        dates = [
+            date.synced_with(view.event) if (view := views.get(date.event)) else date for date in series.dates
+        ]
+        return msgspec.structs.replace(series, dates=dates)
+
+    async def refresh_dates(self, organizer: str, series_id: str, *event_ids: str) -> Record[Series] | None:
+        """Copy the current state of these events to their occurrences, and return the series if it exists.
+
+        The events are read again after each write, in case they have changed meanwhile.
+        """
+        while record := await self.records.get(organizer, series_id):
+            refreshed = await self.with_current_dates(record.value, *event_ids)
+            if refreshed == record.value:
+                break
+            await self.records.change(record, refreshed, due_ms=self._ports.clock.now_ms())
+            self._cache.invalidate(organizer, series_id)
+        return record
 
     async def update(
         self, organizer: str, series_id: str, change: Callable[[Series], Series], due_ms: int | None = None

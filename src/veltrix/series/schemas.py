@@ -19,6 +19,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
 from veltrix.ports.queries import EventView
 from veltrix.records.store import Record
+from veltrix.schemas.event_times import LocalStart
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.schemas.recurrence import Recurrence
 from veltrix.schemas.recurrence_input import Moves, read_recurrence, written_rule
@@ -116,7 +117,7 @@ class SeriesPage(msgspec.Struct):
     next_cursor: str | None = None
 
 
-class SeriesDateOut(msgspec.Struct):
+class SeriesDateOut(msgspec.Struct, LocalStart):
     """A date of a series. `event` is null until the event is created; `problem` says why creating it failed.
 
     `planned_at` is the scheduled start, and `starts_at` the actual start. `by_hand`: the date was edited
@@ -138,6 +139,7 @@ class SeriesDateOut(msgspec.Struct):
     problem: str | None
     exclusive_slots: int | UnsetType = UNSET
     booked_slots: int | UnsetType = UNSET
+    undated: bool | UnsetType = UNSET
 
 
 class SeriesDatePage(msgspec.Struct):
@@ -167,7 +169,7 @@ def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
         only_together=series.only_together,
         coming=len(upcoming),
         unmade=sum(not occurrence.event for occurrence in upcoming),
-        next_at=min((occurrence.starts for occurrence in upcoming), default=None),
+        next_at=min((occurrence.starts for occurrence in upcoming if not occurrence.undated), default=None),
         url=page_url,
         calendar_url=f"{page_url}/calendar.ics",
         created_at=format_timestamp(document.created_ms),
@@ -255,6 +257,7 @@ def occurrence_out(
         problem=occurrence.problem or None,
         exclusive_slots=slots.capacity if slots else UNSET,
         booked_slots=slots.taken if slots else UNSET,
+        undated=not spec.has_date() or UNSET,
     )
 
 

@@ -21,6 +21,7 @@ from veltrix.web.problems import FieldFault, invalid_body
 _SLUG: Final = re.compile(rf"[a-z0-9_-]{{1,{limits.SLUG_MAX_CHARS}}}", re.ASCII)
 _SUFFIX_CHARS: Final = 8
 """How many characters of the series id are appended if all numbered slugs are taken."""
+_NO_ORGANIZER: Final = ""
 _NUMBERED_MAX: Final = 9
 """The highest number that is appended to make a slug unique, as in `pottery-9`."""
 
@@ -39,6 +40,20 @@ class SeriesSlugs:
         self._clock = ports.clock
         self._records = RecordStore(ports.documents, signer, ports.entropy, "series-slug", SlugOwner)
         self._cache = RecordCache(self._records, ports.clock, SlugOwner())
+        self._owners = RecordStore(ports.documents, signer, ports.entropy, "series-owner", str)
+        self._owner_cache = RecordCache(self._owners, ports.clock, "")
+
+    async def organizer_of(self, series_id: str) -> str:
+        """Return the organizer for an address that has only the series' id; empty if there is none."""
+        return await self._owner_cache.get(_NO_ORGANIZER, series_id)
+
+    async def register(self, organizer: str, series_id: str) -> None:
+        """Make the series known to `organizer_of`. Idempotent."""
+        if await self._owners.get(_NO_ORGANIZER, series_id) is None:
+            await self._owners.add(
+                self._owners.new(_NO_ORGANIZER, series_id, organizer, self._clock.now_ms())
+            )
+            self._owner_cache.invalidate(_NO_ORGANIZER, series_id)
 
     async def find(self, organizer: str, slug: str) -> str:
         """The id of the series with this slug; empty if there is none."""
@@ -69,6 +84,7 @@ class SeriesSlugs:
 
     async def release(self, organizer: str, series_id: str) -> None:
         """Free the slugs of a dissolved series."""
+        await self._owners.remove(_NO_ORGANIZER, series_id)
         for slug in await self._slugs_of_series(organizer, series_id):
             await self._records.remove(organizer, slug)
             self._cache.invalidate(organizer, slug)

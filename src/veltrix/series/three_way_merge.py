@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from veltrix.domain.seats.hall import Hall, Row, Section, parse_hall
 from veltrix.domain.seats.writing import write_hall
@@ -28,11 +28,18 @@ def merged(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:
         return {
             name: merged(before.get(name), after.get(name), own.get(name), keeps_own=keeps_own)
             for name in after | own
-            if name not in before or (name in after and name in own)
+            if name not in before
+            or (name in own and (name in after or (keeps_own and _outlasts_removal(before[name], own[name]))))
         }
     if all(isinstance(version, list) for version in versions) and not any(map(_is_sequence, versions)):
-        return list(merged(*map(_by_identity, versions), keeps_own=keeps_own).values())
+        aligned = (_aligned(before, version) for version in versions)
+        return list(merged(*aligned, keeps_own=keeps_own).values())
     return own if keeps_own else after
+
+
+def _outlasts_removal(before: Any, own: Any) -> bool:
+    """Whether an edit keeps a removed text or programme item. Other settings may refer to keyed entries."""
+    return own != before and isinstance(own, dict) and not _key(own)
 
 
 def _have_conflicting_starts(items: tuple[Any, ...]) -> bool:
@@ -47,21 +54,51 @@ def _is_sequence(entries: list[Any]) -> bool:
     return any(_identity(entry) is None for entry in entries)
 
 
-def _identity(entry: Any) -> Any:
+def _key(entry: Any) -> Any:
     if not isinstance(entry, dict):
         return entry
+    return entry.get("key") or entry.get("code") or entry.get("slots", {}).get("key")
+
+
+def _identity(entry: Any) -> Any:
+    if (key := _key(entry)) is not None or entry is None:
+        return key
     title = entry.get("title")
-    key = entry.get("key") or entry.get("code") or entry.get("slots", {}).get("key")
-    return key or (title and title["values"][title["default"]])
+    return title and title["values"][title["default"]]
 
 
-def _by_identity(entries: list[Any]) -> dict[tuple[str, int], Any]:
+def _aligned(before: list[Any], entries: list[Any]) -> dict[object, Any]:
+    """Return the entries by their positions in `before`, and new entries by their identities."""
+    positions: dict[int, int] = {}
+    for clue in _CLUES:
+        matched = set(positions.values())
+        unmatched = defaultdict[str, deque[int]](deque)
+        for position, entry in enumerate(before):
+            if position not in matched and (value := clue(entry, position)) is not None:
+                unmatched[str(value)].append(position)
+        for index, entry in enumerate(entries):
+            if index not in positions and (candidates := unmatched.get(str(clue(entry, index)))):
+                positions[index] = candidates.popleft()
     repetitions = Counter[str]()
-    identified = {}
-    for entry in entries:
+    aligned: dict[object, Any] = {}
+    for index, entry in enumerate(entries):
         repetitions[identity := str(_identity(entry))] += 1
-        identified[identity, repetitions[identity]] = entry
-    return identified
+        aligned[positions.get(index, (identity, repetitions[identity]))] = entry
+    return aligned
+
+
+def _keyless(entry: Any, name: str) -> Any:
+    return entry.get(name) if _key(entry) is None else None
+
+
+_CLUES: Final[Sequence[Callable[[Any, int], object]]] = (
+    lambda entry, _: (_identity(entry), _keyless(entry, "time")),
+    lambda entry, _: _identity(entry),
+    lambda entry, _: _keyless(entry, "time"),
+    lambda entry, _: _keyless(entry, "details"),
+    lambda entry, position: position if _key(entry) is None else None,
+)
+"""What identifies an entry in an edited list, the best first. An entry without a key may be renamed."""
 
 
 def merged_hall(before: Any, after: Any, own: Any, *, keeps_own: bool) -> Any:

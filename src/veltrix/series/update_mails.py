@@ -12,7 +12,8 @@ from msgspec import UNSET
 from veltrix.domain.mail.announcements import ScheduleMove, changes_since, schedule_moves
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.money.returns import full_refund_for
+from veltrix.domain.money.returns import full_refund_for, used_items
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.slots.schedule import party_schedule, scheduled_for, slots_span
 from veltrix.domain.statement import statement_of
 from veltrix.formatting.event_changes import NO_CHANGE, ChangeText, change_text
@@ -40,6 +41,8 @@ class ChangedOccurrence(NamedTuple):
     paid_by_other: bool
     """Whether a refund would go to somebody other than the recipient."""
     join_url: str = ""
+    used_tickets: str = ""
+    """`stay_used` or `valid_again`, if a new start concerns tickets that were checked in."""
 
 
 @dataclass(frozen=True)
@@ -181,7 +184,8 @@ def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOc
     full_refund_until = ""
     paid_by_other = False
     statement = statement_of(occurrence.view.event, occurrence.registration)
-    if offer is not None and payment is not UNSET and statement.total_minor:
+    used_tickets = _used_tickets_news(occurrence)
+    if offer is not None and payment is not UNSET and statement.total_minor and used_tickets != "stay_used":
         full_refund_until = offer_deadline(offer, event_deadline(offer.until_ms, spec, fmt), fmt.language)
         paid_by_other = occurrence.is_guest or any(
             line.by_previous_holder and line.held_minor for line in statement.payments
@@ -201,4 +205,18 @@ def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOc
         full_refund_until=full_refund_until,
         paid_by_other=paid_by_other,
         join_url=occurrence.calendar[0].join_url if occurrence.calendar else "",
+        used_tickets=used_tickets,
     )
+
+
+def _used_tickets_news(occurrence: AttendeeOccurrence) -> str:
+    """All hear of a revalidation, which may have cleared the check-ins."""
+    event, order = occurrence.view.event, occurrence.registration
+    if (
+        order.status is not RegistrationStatus.CONFIRMED
+        or event.spec.starts_local == occurrence.previous_start
+    ):
+        return ""
+    if event.moves.revalidated_ms > event.changed_ms:
+        return "valid_again"
+    return "stay_used" if used_items(order) else ""

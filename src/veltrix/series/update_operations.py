@@ -25,7 +25,13 @@ from veltrix.organizers.bulk.job_operations import JobOut, job_created
 from veltrix.organizers.bulk.rescheduling import RescheduleOperations
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.system import Clock
-from veltrix.schemas.rescheduling import NEW_TIME_PARAMS, MovedTime, RescheduleBody, RescheduleImpact
+from veltrix.schemas.rescheduling import (
+    NEW_TIME_PARAMS,
+    NEW_ZONE_PARAM,
+    MovedTime,
+    RescheduleBody,
+    RescheduleImpact,
+)
 from veltrix.series.records import SeriesStore
 from veltrix.series.schemas import SeriesDateOut, occurrence_out
 from veltrix.series.update_records import Inclusion, What
@@ -51,6 +57,7 @@ class LaterDates(msgspec.Struct):
     dates: list[SeriesDateOut]
     by_hand: list[SeriesDateOut]
     mails: bool
+    corrected_invoices: int = 0
 
 
 class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -155,6 +162,9 @@ class SeriesUpdateOperations:
                 occurrence for manually_edited, occurrence in occurrences if manually_edited and not cancels
             ],
             mails=cancels or bool(NOTIFIED_FIELDS & set(old_values)),
+            corrected_invoices=await self.updates.count_corrected_invoices(series, query["event"], affected)
+            if "categories" in old_values
+            else 0,
         )
 
     @Operation(
@@ -166,7 +176,7 @@ class SeriesUpdateOperations:
         "Adds up `getRescheduleImpact` of the dates that `changeLaterDates` reschedules with `merge`.",
         scope=Scope.READ,
         filters_by_event=True,
-        query=(_EVENT, *NEW_TIME_PARAMS, _ALL_UPCOMING),
+        query=(_EVENT, *NEW_TIME_PARAMS, NEW_ZONE_PARAM, _ALL_UPCOMING),
         returns="What would follow",
         problems=("unknown_series", "invalid_body", *EVENT_CHANGE_ERRORS),
     )
@@ -180,7 +190,8 @@ class SeriesUpdateOperations:
         )
         total = await self._rescheduling.impact(request, await self._event_cache.latest(event), query)
         times = total.event.starts_at, total.event.ends_at
-        new_times = await self.updates.new_times(key.organizer, series_id, event, times, affected)
+        zone = query.get("time_zone", "")
+        new_times = await self.updates.new_times(key.organizer, series_id, event, times, affected, zone=zone)
         for occurrence, view, _ in affected:
             old_start = new_start = format_iso_local(
                 view.event.spec.planned_start_ms(), view.event.spec.time_zone
@@ -188,7 +199,7 @@ class SeriesUpdateOperations:
             if occurrence.event in new_times:
                 await asyncio.sleep(0)
                 cached_event = await self._event_cache.latest(occurrence.event)
-                body = RescheduleBody(*new_times[occurrence.event])
+                body = RescheduleBody(*new_times[occurrence.event], time_zone=zone or msgspec.UNSET)
                 impact = await self._rescheduling.impact_of(cached_event, body, request.language)
                 total.add(impact)
                 new_start = impact.event.start_time

@@ -27,6 +27,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import RefundMails
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus, SeriesAnnouncement, SeriesMembership
+from veltrix.domain.money.allocation import rates_of
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.rescheduling import time_between
 from veltrix.domain.seats.hall import HallError
@@ -37,7 +38,7 @@ from veltrix.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, JobKind, Jo
 from veltrix.jobs.steps import At, NextStep, Step
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.message_barriers import MessageBarriers
-from veltrix.ports.paging import registration_pages
+from veltrix.ports.paging import all_registrations, registration_pages
 from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.schemas.events import editable_fields
@@ -144,6 +145,7 @@ class SeriesUpdates:
         """The changed fields with their old values, and the occurrences that the update covers. Raises
         `Problem`."""
         series = (await self._store.find(organizer, series_id)).value
+        series = await self._with_current_dates(series, event)
         source = series.occurrence_of(event)
         source_view = await self._queries.event(event)
         if source is None or source_view is None:
@@ -182,6 +184,11 @@ class SeriesUpdates:
                 )
         return old_values, affected
 
+    async def _with_current_dates(self, series: Series, source: str) -> Series:
+        """The range of an update must also be right for a date that has moved just now."""
+        upcoming = upcoming_occurrences(series, self._clock.now_ms())
+        return await self._store.with_current_dates(series, source, *(date.event for date in upcoming))
+
     async def _affected_by(self, context: UpdateContext) -> list[AffectedOccurrence]:
         params = context.params
         _, affected = await self.find_affected(
@@ -200,6 +207,34 @@ class SeriesUpdates:
                     updated = replace(spec, hall=merged_hall(before, hall, spec.hall, keeps_own=is_edited))
                     for fault in check_taken_seats(spec, updated, taken, {}):
                         raise invalid_body(FieldFault("/hall", fault.code, fault.params))
+
+    async def count_corrected_invoices(
+        self, series: Series, event: str, affected: Sequence[AffectedOccurrence]
+    ) -> int:
+        """Count the invoiced orders, including passes, whose VAT an event's ticket types would correct."""
+        source = (await self._event_cache.latest(event)).event
+        if source.vat.last_change_kept:
+            return 0
+        template = spec_of_body(series.template)
+        corrected = {
+            new.key
+            for new in source.spec.categories
+            if new.key in source.vat.corrected
+            and (old := template.ticket_type(new.key))
+            and rates_of(old) != rates_of(new)
+        }
+        sale = await self._queries.event(series.card) if series.card else None
+        count = 0
+        for view in filter(None, (*(item.view for item in affected), sale)) if corrected else ():
+            types = view.event.spec.categories
+            keys = {each.key for each in types if (each.card.ticket if each.card else each.key) in corrected}
+            async for order in all_registrations(self._queries, Filter(view.event.id, ACTIVE)):
+                # The invoice of a booking may be stored with another of its dates.
+                if (order.invoices or order.booking) and any(
+                    item.category in keys for item in order.priced_units()
+                ):
+                    count += 1
+        return count
 
     async def find_job_id(self, organizer: str, series_id: str, idempotency_key: str) -> str:
         """The id of the job that was started with this idempotency key; empty if there is none."""
@@ -228,15 +263,12 @@ class SeriesUpdates:
         membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
         previous_body = await self._body_of(series, event)
         rescheduling = change if isinstance(change, RescheduleBody) else None
-        if rescheduling and rescheduling.time_zone:
-            raise invalid_body(FieldFault("/reschedule/time_zone", "zone_of_one_date"))
         method, action = ("POST", "/reschedule") if rescheduling else ("PATCH", "")
         await self._requests.send(
             context, method, f"/v1/events/{event}{action}", change, dedup_key=dedup_key, series=membership
         )
         patch = msgspec.to_builtins(change)
         updated_event = (await self._event_cache.latest(event)).event
-        await self._generator.on_occurrence_changed(updated_event)
         old_body, new_body = editable_fields(view.event), editable_fields(updated_event)
         changed_names = frozenset(
             name for name in new_body | old_body if new_body.get(name) != old_body.get(name)
@@ -362,6 +394,7 @@ class SeriesUpdates:
         times: tuple[str, str],
         affected: Sequence[AffectedOccurrence],
         overwritten: Sequence[str] = (),
+        zone: str = "",
     ) -> dict[str, tuple[str, str]]:
         """Return `SeriesUpdateProgress.new_times` for the occurrences that follow an event to `times`."""
         series = (await self._store.find(organizer, series_id)).value
@@ -372,8 +405,9 @@ class SeriesUpdates:
             await asyncio.sleep(0)
             spec, keeps_own = view.event.spec, is_edited and occurrence.event not in overwritten
             moved = move.times_of(occurrence, spec, keeps_own=keeps_own)
-            if moved and moved != (spec.starts_local, spec.ends_local):
-                new_times[occurrence.event] = moved
+            own_times = spec.starts_local, spec.ends_local
+            if moved not in (None, own_times) or (zone not in ("", spec.time_zone) and spec.has_date()):
+                new_times[occurrence.event] = moved or own_times
         return new_times
 
     async def step(self, context: UpdateContext) -> NextStep:
@@ -393,7 +427,13 @@ class SeriesUpdates:
                 times = request.starts_at, request.ends_at or ""
                 affected = await self._affected_by(context)
                 progress.new_times = await self.new_times(
-                    context.organizer, params.series, params.event, times, affected, params.overwritten
+                    context.organizer,
+                    params.series,
+                    params.event,
+                    times,
+                    affected,
+                    params.overwritten,
+                    request.time_zone or "",
                 )
                 return Step.CONTINUE  # store them first, so that a repeated step moves nothing twice
             if params.merge_base:
@@ -415,6 +455,8 @@ class SeriesUpdates:
             )
         if remaining:
             return Step.CONTINUE
+        # A client that has waited for this job must not also wait for the reaction.
+        await self._store.refresh_dates(context.organizer, params.series, *(progress.previous_starts or ()))
         notifies = params.what is What.CANCEL or params.notify or NOTIFIED_FIELDS & set(params.fields)
         if notifies and (params.announcement or {}).get("notify", True) is not False:
             if await self._follows_message(context):
@@ -447,6 +489,7 @@ class SeriesUpdates:
         """Apply the update to the template for future occurrences. A cancellation ends the recurrence
         instead."""
         params, progress = context.params, context.progress
+        series = await self._with_current_dates(series, params.event)
         source = series.occurrence_of(params.event)
         view = await self._queries.event(params.event)
         if source is None or view is None:
@@ -456,9 +499,13 @@ class SeriesUpdates:
 
         def change(current: Series) -> Series:
             if params.what is What.CANCEL:
-                return _ended_before(current, source)
+                return _ended_before(current, series.dates, source)
             if params.rescheduling:
-                template = moved_body(current.template, *progress.new_times[params.series])
+                template = moved_body(
+                    current.template,
+                    *progress.new_times[params.series],
+                    zone=params.rescheduling.time_zone or "",
+                )
             else:
                 template = _updated_template(context, current)
             occurrences = [
@@ -514,12 +561,7 @@ class SeriesUpdates:
                 if is_manually_edited(occurrence, view)
                 else spec_fingerprint(updated_view.event.spec)
             )
-
-            def changed(stored: Occurrence) -> Occurrence:
-                return msgspec.structs.replace(
-                    stored.synced_with(updated_view.event), made=fingerprint, problem=""
-                )
-
+            changed = partial(msgspec.structs.replace, made=fingerprint, problem="")
             await self._generator.update_occurrence(
                 context.organizer, params.series, occurrence.number, changed
             )
@@ -649,13 +691,13 @@ def _is_in_range(candidate: Occurrence, first: Occurrence, action: What) -> bool
     return candidate.at > first.at or (candidate.starts > first.at and _is_later(candidate, first))
 
 
-def _ended_before(series: Series, occurrence: Occurrence) -> Series:
+def _ended_before(series: Series, dates: Sequence[Occurrence], occurrence: Occurrence) -> Series:
     """End the recurrence at an occurrence, but keep all that take place before it."""
     # The recurrence is cut by planned times (`at`). An occurrence that was planned later but moved before
     # this one must survive, so the cut lies just after its planned time.
     ends = [
         f"{datetime.fromisoformat(earlier.at) + timedelta(minutes=1):{LOCAL_TIME_FORMAT}}"
-        for earlier in series.dates
+        for earlier in dates
         if _is_later(occurrence, earlier)
     ]
     calendar = truncate_recurrence(series.calendar, max([occurrence.at, *ends]), series.zone)

@@ -146,6 +146,7 @@ class RegistrationService:
             "invoice-reviews": base.billing.reconciler.work.run(),
             "cancelled-events": base.billing.cancelled_events.work.run(),
             "vat-corrections": base.billing.vat_corrections.work.run(),
+            "series-repair": features.repairs.series.work.run(),
             "vat-repair": features.repairs.vat.runner.work.run(),
             "postponement-repair": features.repairs.postponements.runner.work.run(),
             "refund-files": features.bank_refunds.files.work.run(),

@@ -13,8 +13,6 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 
-from msgspec.structs import replace
-
 from veltrix.answer_files.downloads import active_files
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
@@ -78,7 +76,7 @@ class EventTaskFinder:
         if not event.spec.archived:
             tasks.append(await task_for(TaskKind.REFUNDS_ELSEWHERE, Label.REFUND_ELSEWHERE))
             tasks.append(await task_for(TaskKind.CANCELLED_DAY_TICKETS, Label.CANCELLED_DAY))
-            tasks.append(_linked_to_orders(await task_for(TaskKind.LOST_ADDRESSES, Label.LOST_ADDRESS)))
+            tasks.append((await task_for(TaskKind.LOST_ADDRESSES, Label.LOST_ADDRESS)).linked_to_orders())
         if event.status in UPCOMING and event.spec.slot_rows:
             tasks.append(await task_for(TaskKind.MISSING_SLOTS, Label.SLOT, starts_ms))
         expiries_ms = []
@@ -132,7 +130,7 @@ class EventTaskFinder:
                 ):
                     order_ids.append(order.id)
         task = Task.from_cases(TaskKind.MISSING_ANSWERS, event.id, order_ids[::-1], _start_deadline_ms(event))
-        return _linked_to_orders(task)
+        return task.linked_to_orders()
 
     async def _overdue_transfers(self, event: Event, orders: EventOrders) -> Task:
         """Return the task for overdue bank transfers, with the oldest order's deadline."""
@@ -232,11 +230,6 @@ class EventTaskFinder:
             for invitation in failed
             if answer_of(invitation, guests) is InvitationAnswer.NONE
         ]
-
-
-def _linked_to_orders(task: Task) -> Task:
-    linked_ids = ",".join(task.cases[: limits.TASK_LINKED_ORDERS_MAX])
-    return replace(task, path=f"/people?registrations={linked_ids}")
 
 
 def _start_deadline_ms(event: Event) -> int:

@@ -135,6 +135,8 @@ class TaskKind(StrEnum):
     POSTPONED = "postponed", TaskSpec("/settings/time?from=overview", notify=Notify.NEVER)
     # Scheduled messages have moved into the past with their event.
     MISSED_MESSAGES = "missed_messages", TaskSpec("/messages")
+    # A cancellation has returned visits to passes, and no date is left for using them.
+    UNUSABLE_PASSES = "unusable_passes", TaskSpec("/people")
     INACTIVE_CODES = "inactive_codes", TaskSpec("/activate-codes", urgent=True)
     REPAIRED_CODES = "repaired_codes", TaskSpec("/tickets")
     # All remaining ticket types need a code, and their codes have expired.
@@ -251,6 +253,11 @@ class Task(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def id(self) -> str:
         return "/".join(filter(None, (self.kind, self.event, *self.values)))
+
+    def linked_to_orders(self) -> Self:
+        """Return the task with a link to the orders that are its cases."""
+        linked_ids = ",".join(self.cases[: limits.TASK_LINKED_ORDERS_MAX])
+        return msgspec.structs.replace(self, path=f"/people?registrations={linked_ids}")
 
     def is_near_deadline(self, now_ms: int) -> bool:
         return 0 < self.deadline_ms - now_ms <= limits.TASK_REMINDER_MS

@@ -98,6 +98,7 @@ class OrganizationTaskFinder:
             self._payment_account_tasks(organizer, paid_events),
             self._vat_tasks(organizer, paid_events),
             self.changes.find(organizer, upcoming),
+            self.changes.find_pass_tasks(organizer),
             self.changes.find_vat_tasks(organizer),
         )
         tasks = [task for finder in finders async for task in finder]

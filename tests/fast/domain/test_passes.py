@@ -280,7 +280,9 @@ def test_a_withdrawal_does_not_count_a_transferred_pass(partition: Partition):
     use_visits(partition, two_passes, "v1", "v2", "v3")
     remaining, _ = transfer_pass(partition, two_passes)
     event = partition.event(two_passes.event)
-    preview = statement_of(event, if_withdrawn(event, remaining, partition.now_ms, ()))
+    preview = statement_of(
+        event, if_withdrawn(event, remaining, partition.now_ms, commands.Withdraw(remaining.id))
+    )
     statement = statement_of(
         event, registration_after(submit_as_buyer(partition, remaining, commands.Withdraw(two_passes.id)))
     )

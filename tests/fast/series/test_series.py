@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import io
 from datetime import datetime, timedelta
+from unittest.mock import AsyncMock
 
 import pytest
 from python_calamine import CalamineWorkbook
@@ -379,7 +380,10 @@ async def test_series_check_is_scheduled_for_the_low_attendance_warning():
         assert (
             await platform.organizer.patch(f"/v1/events/{first}", json={"starts_at": "2031-03-18T18:00"})
         ).is_success
-        assert (await generator.store.find("acme", series)).document.due_ms <= wall_clock.now_ms()
+        check = generator._warn_of_low_occupancy = AsyncMock(wraps=generator._warn_of_low_occupancy)
+        await asyncio.sleep(1)
+        await generator.work.run_round()
+        check.assert_awaited()
 
 
 @pytest.mark.parametrize("days", ["13;BYDAY=FR", "7;BYDAY=1MO", "-1;BYDAY=-1SU", "22;BYDAY=-1MO"])

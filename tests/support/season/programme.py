@@ -52,6 +52,7 @@ FESTIVAL_CHANGES: Mapping[Step, int] = {ticket_steps.return_order: 3, ticket_ste
 
 EVENT_HOUR = 16
 CLASSES, WAITLIST = 7, 6
+SUMMER_BREAK_DAYS = 92
 BANK_ACCOUNT = {"account_holder": "Acme", "iban": "DE02120300000000202051", "days": 7}
 
 
@@ -215,6 +216,37 @@ async def classes(sale: Sale, day: int) -> None:
     await _play_until(sale, day + 14, CLASS_CHANGES)
 
 
+async def begin_term(sale: Sale) -> None:
+    """Add three weekly dates to a series whose sale of passes has ended, and wait until both are on sale."""
+    organizer, season = sale.organizer, sale.season
+    ended = await organizer.get(sale.event.path)
+    if ended["status"] != "ended":
+        raise BrokenLaw(f"during the break, the sale of passes is {ended['status']}")
+    path, days = f"/v1/series/{ended['series']}", [_today(sale) + 7 * week for week in (2, 3, 4)]
+    before = await organizer.get(f"{path}/cards")
+    await organizer.request("PATCH", path, {"dates": [_times(day)["starts_at"] for day in days]})
+    began_s = season.now_s()
+    while True:
+        await asyncio.sleep(5)
+        added, passes = (
+            (await organizer.get(f"{path}/dates"))["items"][CLASSES:],
+            await organizer.get(f"{path}/cards"),
+        )
+        if [date["status"] for date in added] == ["open"] * len(days) and passes == before | {"open": True}:
+            break
+        if season.now_s() > max(began_s, season.debts.available_since_s()) + OWED_MAX_S:
+            raise BrokenLaw(f"after the break, the passes are {passes}, and the dates {added}")
+    sale.dates += [Event(date["event"], day) for date, day in zip(added, days, strict=True)]
+
+
+async def studio(sale: Sale, day: int) -> None:
+    """The classes have a summer break, after which old and new passes book the added dates."""
+    await classes(sale, day)
+    await _play_at(sale, step_time(day + 7 * CLASSES + SUMMER_BREAK_DAYS), begin_term)
+    await _play_until(sale, _today(sale) + 5, CLASS_SALES)
+    await _play_until(sale, _today(sale) + 5, CLASS_CHANGES)
+
+
 async def festival(sale: Sale, day: int, *, seats: int = 40) -> None:
     settings = {
         "pools": [{"key": "main", "capacity": seats}],
@@ -233,7 +265,8 @@ SEASON = (
     *(Entry("venue", concert, day, day + 40) for day in (0, 55, 138)),
     *(Entry("venue", cancelled_concert, day, day + 40) for day in (25, 100)),
     *(Entry("school", course, day, day + 35) for day in (0, 55, 110)),
-    *(Entry("school", classes, day, day + 21) for day in (0, 110)),
+    Entry("school", studio, 0, 21),
+    Entry("school", classes, 110, 131),
     Entry("festival", festival, 55, 165),
     Entry("venue", postponed_concert, 70, 110),
 )

@@ -7,7 +7,7 @@ AT_DOOR = {"payment": {"at_door": True}, "pools": [{"key": "main", "capacity": 1
 OFFER = {"visits": 3, "months": 60, "price": {"amount_minor": 3000, "currency": "EUR"}}
 
 
-async def create_pass_sale(platform, changeable_until=None, **changes):
+async def create_pass_sale(platform, changeable_until=None, offer=OFFER, **changes):
     """Create six dates with one seat each.
 
     Return the ids of the series and of the event that sells passes.
@@ -16,7 +16,7 @@ async def create_pass_sale(platform, changeable_until=None, **changes):
         slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", **(AT_DOOR | changes)
     )
     series = await create_weekly_series(platform, event=event, changeable_until=changeable_until)
-    response = await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)
+    response = await platform.organizer.post(f"/v1/series/{series}/cards", json=offer)
     assert response.status_code == 201, response.text
     return series, response.json()["event"]
 

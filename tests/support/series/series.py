@@ -6,10 +6,14 @@ Each date gets its own event in the background.
 from __future__ import annotations
 
 import asyncio
+from contextlib import asynccontextmanager
+from unittest.mock import patch
 
 from tests.support.clock import wall_clock, within
-from tests.support.platform import POLL_S
+from tests.support.platform import POLL_S, running_platform
+from tests.support.rescheduling import EventClient, settle
 from veltrix.domain.events.local_times import instant_ms
+from veltrix.series.date_follower import DateFollower
 
 TUESDAYS = "FREQ=WEEKLY;BYDAY=TU;COUNT=6"
 
@@ -27,13 +31,13 @@ async def create_weekly_series(platform, **changes):
 
 
 async def wait_for_series(platform, series):
-    """Wait until all dates of a series have an event and its jobs have ended."""
+    """Wait until all dates of a series have an event and all jobs but scheduled messages have ended."""
     async with within(30):
         while True:
             state = (await platform.organizer.get(f"/v1/series/{series}")).json()
             jobs = (await platform.organizer.get("/v1/jobs")).json()["items"]
             # `unmade` reports the dates that have no event yet.
-            if not state["unmade"] and all(job["ended_at"] for job in jobs):
+            if not state["unmade"] and all(job["ended_at"] for job in jobs if job["kind"] != "message"):
                 return state
             await asyncio.sleep(POLL_S)
 
@@ -47,3 +51,37 @@ async def fetch_dates(platform, series, **query):
 def advance_clock_to(platform, local):
     """Advance the clock to a local time in Berlin."""
     wall_clock.advance(instant_ms(local, "Europe/Berlin") - platform.clock.now_ms())
+
+
+async def date_clients(platform, series):
+    return [EventClient(platform, date["event"]) for date in await fetch_dates(platform, series)]
+
+
+async def add_date(platform, series, start):
+    """Add a date to the schedule, and return a client for its event."""
+    path = f"/v1/series/{series}"
+    further = (await platform.organizer.get(path)).json()["dates"]
+    (await platform.organizer.patch(path, json={"dates": [*further, start]})).raise_for_status()
+    await settle()
+    (added,) = (date for date in await fetch_dates(platform, series) if date["planned_at"] == start)
+    return EventClient(platform, added["event"])
+
+
+@asynccontextmanager
+async def platform_before_update():
+    """Yield a platform whose series follow no facts, like those of 1.1.0, and a function that updates it."""
+    follow, is_updated = DateFollower._follow, asyncio.Event()
+
+    async def follow_once_updated(*arguments):
+        if is_updated.is_set():
+            await follow(*arguments)
+
+    async def update():
+        await settle()
+        is_updated.set()
+        await platform.adopt_newest_rules()
+        await settle()
+
+    with patch.object(DateFollower, "_follow", follow_once_updated):
+        async with running_platform(rules_version=14) as platform:
+            yield platform, update

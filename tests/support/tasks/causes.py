@@ -31,6 +31,8 @@ from tests.support.rescheduling import open_event_client, schedule_message, sett
 from tests.support.restores import simulate_restore as take_precautions
 from tests.support.restores import simulate_restore_and_pause
 from tests.support.seats import THEATRE
+from tests.support.series.passes import OFFER, book, buy_pass
+from tests.support.series.series import add_date, create_weekly_series
 from tests.support.site.camp import CAMP, child, family, upload
 from tests.support.site.type_changes import change_to_childs_ticket, give_date_of_birth
 from tests.support.slots import DAY_TICKETS, EVENING, EXAM, programme_item
@@ -145,6 +147,18 @@ async def missed_messages(shop):
     await settle()
     yield
     await event.call("PUT", f"/messages/{message['id']}", texts=message["texts"], send={"when": "now"})
+
+
+async def unusable_passes(shop):
+    platform = shop.platform
+    event = await open_event_client(platform, **starting_in(shop, days=30))
+    series = await create_weekly_series(platform, event=event.id, rule="FREQ=WEEKLY;COUNT=1")
+    sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
+    (await book(platform, await buy_pass(platform, sale, begin=True), event.id)).raise_for_status()
+    await event.call("POST", "/cancel")
+    await settle()
+    yield
+    await add_date(platform, series, starting_in(shop, days=90)["starts_at"])
 
 
 async def inactive_codes(shop):

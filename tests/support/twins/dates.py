@@ -70,13 +70,6 @@ class PassedOldDate(_DatedStory):
             return
         self.outputs.stage = "postponement"
         self._events = player.occurrences[-2:]
-        if player.setup.kind == "pass":
-            # The sale of passes ends for good with the series' last start, even with an abandoned one.
-            *self._events, last = player.occurrences
-            path = f"/v1/events/{last.id}"
-            await player.attempt(
-                None, path, _shifted(await player.read(path), _CYCLE + timedelta(weeks=52)), "PATCH"
-            )
         if player.setup.has_days and self._random.random() < 0.5:
             await self._wait_until(player, player.occurrence_start(self._events[0]) + timedelta(days=8))
         shift = timedelta(weeks=6)
@@ -168,7 +161,6 @@ class Moved(NeverMoved):
         await player.settle()
 
 
-_STALE_SERIES = "A series keeps a copy of each date's start, and so counts a postponed date as past."
 ABANDONED_DATE_MAY_DIFFER = (
     ExpectedChange(
         "Without a start, this request proposes the old date, which is possible only until that is over.",
@@ -179,14 +171,6 @@ ABANDONED_DATE_MAY_DIFFER = (
         r".*/settings/time\b.*",
         before=lambda line: " begins=" in line,
     ),
-    ExpectedChange(
-        _STALE_SERIES,
-        r"[^:]*series: GET (\S*(/series|/srs_)\S*|/(console(/website)?|e/acme(/evening)?)?(\?\S*)?) #\d+",
-    ),
-    ExpectedChange(
-        f"{_STALE_SERIES} Its pages then have other links.", r"[^:]*series: GET /(?!v1/).*", field=""
-    ),
-    ExpectedChange(f"{_STALE_SERIES} So do its passes.", r".*: GET /e/.*", r"body\..*multi-visit pass\[\]"),
 )
 MOVED_MAY_DIFFER = (
     ExpectedChange("The audit log has the moves.", r"end: GET /(v1/audit-log|console/changes)\b.*"),

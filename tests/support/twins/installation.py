@@ -16,7 +16,7 @@ from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.served import config_of
 from tests.support.filling.streams import FirstEventOnly
 from tests.support.money_stories.in_process import BASE_URL, PROVIDERS, QUIET_S, ErrorLog
-from tests.support.money_stories.player import Player
+from tests.support.money_stories.player import Player, Setup
 from tests.support.money_stories.steps import Action
 from tests.support.money_stories.transport import Response
 from tests.support.platform import FakeDestinations
@@ -82,6 +82,10 @@ class Installation:
         self.remote = RemotePlatform(self._connect, BASE_URL, "", asyncio.sleep, self._mail_texts, {})
 
     # Where twins differ
+
+    def adapted(self, setup: Setup) -> Setup:
+        """Return a story's settings with what the twin needs."""
+        return setup
 
     async def after_set_up(self, player: Player) -> None:
         """Act before the story's first step."""

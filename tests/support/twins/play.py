@@ -65,7 +65,7 @@ def _run(
 
 
 async def _play(installation: Installation, seed: int, steps: Sequence[Step] | None) -> Story:
-    story = Story(seed, setup_of(seed))
+    story = Story(seed, installation.adapted(setup_of(seed)))
     player = installation.player_type(installation, story.setup, seed)
     story.lines = player.narration
     await subscribe(installation)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from tests.support.released.stored import ExpectedChange
-from tests.support.twins import dates, donation
+from tests.support.twins import added_date, dates, donation
 from tests.support.twins.comparison import MISSING
 from tests.support.twins.installation import Installation
 from tests.support.twins.restart import Restarting
@@ -50,6 +50,13 @@ TWINS = {
         dates.ABANDONED_DATE_MAY_DIFFER,
         dates.DistantOldDate,
         dates.without_cycle,
+    ),
+    "added-date": Twin(
+        added_date.AddedAfterBreak,
+        (2041, 2007, 2013),
+        added_date.MAY_DIFFER,
+        added_date.AddedBeforeBreak,
+        added_date.without_versions,
     ),
     "moved": Twin(dates.Moved, (2030, 2004, 2007, 2041, 2013), dates.MOVED_MAY_DIFFER, dates.NeverMoved),
 }

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+import html
+import re
+
 from tests.support.browser import browser
+from tests.support.console.browsing import running_console
 from tests.support.organizers.websites import serve_website
 from tests.support.platform import running_platform
+from tests.support.series.priced_dates import TIMES
+from tests.support.series.series import create_weekly_series
 from tests.support.serving import served
 
 WAIT_FOR_FRAME_HEIGHT = """new Promise((resolve) => {
@@ -72,3 +78,40 @@ async def test_embedded_form_opens_the_order_in_a_new_tab_and_shows_a_link(tmp_p
             assert tab.errors == []
             targets = tab._call("Target.getTargets", {}, None)["targetInfos"]
             assert "page" in {target["type"] for target in targets if target["url"].startswith(f"{url}/r/")}
+
+
+async def test_every_code_that_the_console_offers_works_on_another_origin(tmp_path):
+    async with running_console() as (platform, _, sign_in), served(platform) as url:
+        await platform.open_event(slug="single", title="Concert")
+        for title in ("Class", "Course"):
+            event = await platform.open_event(slug=title.lower(), title=title, **TIMES)
+            await create_weekly_series(
+                platform, event=event, rule="FREQ=WEEKLY;COUNT=8", only_together=title == "Course"
+            )
+        member = await sign_in()
+        dialogs = set(re.findall(r"/console/website/code/\w+", await member.open("/console/website")))
+        dialogs.add(f"/console/events/{event}/share")
+        pages = [html.unescape(await member.open(dialog)) for dialog in dialogs]
+        codes = set(re.findall(r'/embed\.js" .*?</script>', "".join(pages)))
+        assert len(codes) == 7
+        async with serve_website("".join(f'<script src="{url}{code}' for code in sorted(codes))) as site:
+            await platform.organizer.put("/v1/website", json={"sites": [site]})
+            with browser(tmp_path) as tab:
+                await tab.emulate(width=320, dark=False, language="en", height=6000)
+                await tab.open(site)
+                frames = "[...document.querySelectorAll('iframe')]"
+                await tab.until(f"{frames}.filter((frame) => frame.style.height.endsWith('px')).length === 7")
+                for address in await tab.run(f"{frames}.map((frame) => frame.src)"):
+                    await tab.open(address)
+                    assert await tab.run("document.querySelector('h1').innerText") in (
+                        "Concert",
+                        "Class",
+                        "Course",
+                    )
+                    assert await tab.violations() + await tab.off_screen() == []
+                    for link in await tab.run(
+                        "[...document.querySelectorAll('main a:not([target])')].map((a) => a.href)"
+                    ):
+                        linked = await platform.public.get(link.removeprefix(url))
+                        assert linked.is_success and site in linked.headers["content-security-policy"], link
+                assert tab.errors == []

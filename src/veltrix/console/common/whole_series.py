@@ -77,7 +77,11 @@ class WholeSeries:
 
     def describe(self, language: str) -> str:
         """Describe the recurrence, taking moved occurrences into account."""
-        moves = ((occurrence.planned_at, occurrence.starts_at) for occurrence in self.upcoming)
+        moves = (
+            (occurrence.planned_at, occurrence.starts_at)
+            for occurrence in self.upcoming
+            if not occurrence.undated
+        )
         return describe_recurrence(shift_recurrence(recurrence_of(self.series), moves), language)
 
 
@@ -97,12 +101,12 @@ async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) 
         for occurrence in upcoming
         if occurrence.status in _EDITABLE_STATUSES and not occurrence.extra
     ]
-    # Prefer an occurrence that has not started, and then one that was not edited individually (`by_hand`).
+    # Prefer an occurrence whose start is to come, and then one that was not edited individually (`by_hand`).
     # The edits of `source` do not count, because they are about to become the settings of the series.
     model_occurrence = min(
         editable,
         key=lambda occurrence: (
-            occurrence.starts_at < now,
+            bool(occurrence.undated) or occurrence.starts_at < now,
             occurrence.by_hand and occurrence.event != source,
         ),
         default=None,

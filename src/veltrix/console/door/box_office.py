@@ -22,7 +22,7 @@ from veltrix.console.door.basket import Basket
 from veltrix.console.door.devices import Devices, Helper, no_access_page
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.events.times import is_reached
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.seats.occupancy import Occupancy
@@ -231,7 +231,7 @@ class BoxOfficePages:
         shown = (
             occurrence
             for occurrence in occurrences
-            if occurrence.cancelled or instant_ms(occurrence.starts, spec.time_zone) > since_ms
+            if occurrence.cancelled or not is_reached(occurrence.starts_ms(spec.time_zone), since_ms)
         )
         return sorted(shown, key=lambda occurrence: occurrence.cancelled)
 

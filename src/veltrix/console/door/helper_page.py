@@ -26,7 +26,7 @@ from veltrix.console.door.slot_settings import row_titles, schedule_rule, slot_s
 from veltrix.domain import limits
 from veltrix.domain.credentials import read_short_event, short_event
 from veltrix.domain.events.event import EventSpec, EventStatus
-from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.events.times import known_or
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.slots.spanning import extended_to_last_slot
@@ -168,10 +168,11 @@ class HelperPages:
         upcoming = [
             occurrence
             for occurrence in occurrences
-            if not occurrence.cancelled and instant_ms(occurrence.starts, spec.time_zone) > ended_cutoff_ms
+            if not occurrence.cancelled
+            and known_or(occurrence.starts_ms(spec.time_zone), 0) > ended_cutoff_ms
         ]
         occurrence_options = [
-            (occurrence.event, fmt.when(occurrence.starts, spec.time_zone, short=True))
+            (occurrence.event, fmt.when(occurrence.starts_ms(spec.time_zone), spec.time_zone, short=True))
             for occurrence in upcoming or occurrences[-1:]
         ]
         if occurrence_options and (joined := await self._devices.find_helper(request, cached_event.event.id)):

@@ -232,7 +232,9 @@ async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
         query = {"from": series.next_at[:10], "limit": _NEXT_DATES}
         occurrences = (await visitor.api.read(SeriesDatePage, f"/v1/series/{series.id}/dates", **query)).items
     # If most upcoming occurrences were moved from Monday to Tuesday, the description must say Tuesday.
-    planned_and_actual_starts = ((occurrence.planned_at, occurrence.starts_at) for occurrence in occurrences)
+    planned_and_actual_starts = (
+        (occurrence.planned_at, occurrence.starts_at) for occurrence in occurrences if not occurrence.undated
+    )
     when = describe_recurrence(
         shift_recurrence(recurrence_of(series), planned_and_actual_starts), visitor.language
     )
@@ -247,7 +249,7 @@ async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
     state = (
         next_occurrence.status
         if next_occurrence
-        else "ended"
+        else ("postponed" if series.coming else "ended")
         if not series.next_at
         else "open"
         if series.open

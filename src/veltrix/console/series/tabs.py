@@ -122,7 +122,7 @@ class SeriesTabs:
             )
             # The API may leave `complete` unset, so only False means that the search is partial.
             is_complete = is_complete and orders.next_cursor is None and orders.complete is not False
-            day = visitor.fmt.day(occurrence.starts_at, whole_series.series.time_zone, short=True)
+            day = visitor.fmt.day(occurrence.start, "UTC", short=True)
             for order in orders.items:
                 _add_order(people, order, day)
         return visitor.page(
@@ -222,12 +222,14 @@ def _date_row(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDat
     fmt = visitor.fmt
     href = f"/console/events/{occurrence.event}" if occurrence.event else ""
     # Times are ISO strings: [:10] is the date, and [11:16] the time of day.
-    is_today = starts[:10] == whole_series.now[:10]
+    is_today = starts[:10] == whole_series.now[:10] and not occurrence.undated
     is_usual_time = whole_series.model is not None and starts[11:16] == whole_series.model.starts_at[11:16]
     offers_check_in = is_today and occurrence.status in ("open", "closed") and visitor.api.may(Scope.DOOR)
     return DateRow(
         date=occurrence,
-        day=visitor.text["series"]["today"] if is_today else fmt.day(starts, zone, weekday=True, short=True),
+        day=visitor.text["series"]["today"]
+        if is_today
+        else fmt.day(occurrence.start, "UTC", weekday=True, short=True),
         time="" if is_usual_time and not is_today else fmt.time(starts, zone),
         href=href,
         check_in=f"{href}/door" if offers_check_in else "",
@@ -246,7 +248,8 @@ def _badges(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateO
         return
     # An `extra` occurrence was removed from the schedule, but remains because it has registrations.
     if occurrence.status in ("draft", "closed", "cancelled") and not occurrence.extra:
-        yield Badge(visitor.text["status"][occurrence.status], "plain")
+        is_postponed = occurrence.undated and occurrence.status == "closed"
+        yield Badge(visitor.text["status"]["postponed" if is_postponed else occurrence.status], "plain")
     if occurrence.status in ("cancelled", "ended"):
         return
     if occurrence.extra or occurrence.too_few:
@@ -258,7 +261,7 @@ def _badges(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateO
     if occurrence.event and occurrence.problem:
         yield Badge(words["update_refused"], "bad")
     # `by_hand` marks an occurrence that was edited individually.
-    if occurrence.by_hand and not whole_series.is_updating:
+    if occurrence.by_hand and not (whole_series.is_updating or occurrence.undated):
         yield Badge(words["by_hand" if occurrence.starts_at == occurrence.planned_at else "moved"], "plain")
 
 

@@ -75,7 +75,7 @@ async def read_impact(
     """
     resumes = event.postponed_at and "begins" in fields  # perhaps on the old date after all
     series, source = _series_and_source(visitor, event, fields)
-    movable = {"starts_at", "ends_at"} if series else {"starts_at", "ends_at", "time_zone"}
+    movable = {"starts_at", "ends_at", "time_zone"}
     if not (patch or resumes) or patch.keys() - movable or not all(patch.values()):
         return None
     path = f"/v1/series/{series}" if series else f"/v1/events/{source}"
@@ -115,7 +115,7 @@ async def _confirmation(
     recipient_count = impact.people + await unanswered_invitations(visitor, event)
     words = visitor.text["questions"]
     series, _ = _series_and_source(visitor, event, fields)
-    mail_notice = words["later_dates"]["mailed"] if series else words["mails"].format(count=recipient_count)
+    mail_notice = words["series_mails" if series else "mails"].format(count=recipient_count)
     return visitor.page(
         "reschedule.html",
         problem,

@@ -19,11 +19,15 @@ from veltrix.console.common.invoice_details import (
 )
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.ticket_types import ticket_types, types_with_other_vat, vat_rate
+from veltrix.console.common.whole_series import SeriesAsEventApi
 from veltrix.console.tickets.form_values import Row, percent_text
+from veltrix.domain import limits
+from veltrix.domain.events.local_times import local_time
 from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.ports.access import Scope
 from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
+from veltrix.series.schemas import SeriesDateOut, SeriesDatePage
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
@@ -76,7 +80,14 @@ async def ask_about_sold(
     ):
         return None
     return ask_confirmation(
-        visitor, event, fields, "change_vat", people=0, choice="keep_sold_vat", options=options
+        visitor,
+        event,
+        fields,
+        "change_vat",
+        people=0,
+        choice="keep_sold_vat",
+        options=options,
+        note=await _skipped_dates(visitor, event),
     )
 
 
@@ -90,9 +101,43 @@ async def _sold_options(visitor: Visitor, event: EventOut, type_keys: set[str]) 
     totals = (await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")).tickets
     sold = sum(total.taken for total in totals if total.category in paid_keys)
     words = visitor.text["questions"]["choices"]
-    if event.series and event.status != "draft":  # the change may reach other dates, and passes
+    if (
+        event.series or isinstance(visitor.api, SeriesAsEventApi)
+    ) and event.status != "draft":  # the change may reach other dates, and passes
         return [("", words["correct_all_vat"]), ("1", words["keep_sold_vat"])]
     return [("", words["correct_vat"].format(count=sold)), ("1", words["keep_sold_vat"])] if sold else []
+
+
+async def _skipped_dates(visitor: Visitor, event: EventOut) -> str:
+    """Name the dates with sales that a whole series' new VAT does not reach."""
+    if not isinstance(visitor.api, SeriesAsEventApi):
+        return ""
+    now = local_time(visitor.fmt.now_ms, event.time_zone)
+    days, cursor = list[str](), ""
+    while True:
+        page = await visitor.api.read(
+            SeriesDatePage, f"/v1/series/{event.id}/dates", limit=limits.PAGE_MAX_ROWS, cursor=cursor
+        )
+        for date in page.items:
+            if (
+                date.taken
+                and date.event != visitor.api.model.id
+                and await _keeps_vat(visitor, event, date, now)
+            ):
+                days.append(visitor.fmt.day(date.start, "UTC", short=True))
+        if not (cursor := page.next_cursor or ""):
+            break
+    named = days if len(days) <= limits.SERIES_LISTED_DATES_MAX else [days[0], "…", *days[-2:]]
+    text = visitor.text["tickets"]["vat_skipped"]
+    return str(text.format(count=len(days), days=visitor.fmt.comma.join(named))) if days else ""
+
+
+async def _keeps_vat(visitor: Visitor, model: EventOut, date: SeriesDateOut, now: str) -> bool:
+    if date.status == "cancelled" or (date.starts_at < now and not date.undated):
+        return True
+    return date.by_hand and vat_rate(
+        await visitor.api.read(EventOut, f"/v1/events/{date.event}")
+    ) != vat_rate(model)
 
 
 def sold_vat_choice(fields: Fields) -> dict[str, Any]:
@@ -147,6 +192,7 @@ async def _page(
         sold_options=await _sold_options(
             visitor, event, {kind.key for kind in event.categories if not kind.is_donation}
         ),
+        skipped_dates=await _skipped_dates(visitor, event),
         asks_reason=lacks_exemption_reason(visitor, await invoice_details(visitor)),
         tax_hint=await receipts_hint(visitor),
     )

@@ -32,7 +32,7 @@ from veltrix.domain.commands.money import ReturnMoney as ReturnMoney
 from veltrix.domain.commands.money import ReversePayment as ReversePayment
 from veltrix.domain.commands.money import SettleAccount as SettleAccount
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.orders.payment import MovedDiscount, MovedTerms
+from veltrix.domain.orders.payment import GrantedTerms, MovedDiscount, MovedTerms
 from veltrix.domain.orders.registration import (
     Arranged,
     Arrangement,
@@ -558,6 +558,8 @@ class JoinOccurrence:
     test_payments: tuple[str, ...] | UnsetType = UNSET
     shared_deadline_ms: int | UnsetType = UNSET
     """The old hold's deadline, if the new hold stays in a booking that awaits one bank transfer."""
+    ticket_terms: tuple[GrantedTerms | None, ...] | UnsetType = UNSET
+    """Each old ticket's refund terms, where they are better than `terms`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -586,6 +588,8 @@ class ReturnVisit:
 
     registration: str
     visit: str
+    usable_until_ms: int | UnsetType = UNSET
+    """The pass is extended to the end of this day, because the organizer has cancelled the visit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -605,11 +609,14 @@ class CorrectPass:
 class Withdraw:
     """Withdraw from the purchase of a pass within the statutory period, refunding the unused part.
 
-    `admitted` (since rules 8) lists visits that were checked in before their occurrences began.
+    `admitted` (since rules 8) lists visits that took place although their booked start is still to come, and
+    `upcoming` those that did not although that start has passed.
     """
 
     registration: str
     admitted: tuple[str, ...] | UnsetType = UNSET
+    upcoming: tuple[str, ...] | UnsetType = UNSET
+    by_giver: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -330,6 +330,10 @@ class NoticeKind(StrEnum):
         "withdrawn",
         MailSpec(Layout(ended=True, deadline=True), reason=facts.WITHDRAWN, ends_participation=True),
     )
+    GIFT_WITHDRAWN = (
+        "gift_withdrawn",
+        MailSpec(Layout(ended=True), reason=facts.GIFT_WITHDRAWN, ends_participation=True),
+    )
     INVOICE = "invoice", MailSpec(_MONEY_LAYOUT, reason=facts.INVOICE_ISSUED, topic=Topic.SAME_KIND)
     PAYMENT_DUE = "payment_due", MailSpec(source=Source.CURRENT_STATE, with_invoice=True)
     TICKETS = (

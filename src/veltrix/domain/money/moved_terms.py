@@ -12,9 +12,11 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
+from typing import Final
 
 from msgspec import UNSET
 
+from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.refunds import (
@@ -26,8 +28,10 @@ from veltrix.domain.money.refunds import (
     has_full_refund_offer,
     refund_percent_at,
 )
-from veltrix.domain.orders.payment import MovedTerms, PromisedRefund
-from veltrix.domain.orders.registration import Registration
+from veltrix.domain.orders.payment import GrantedTerms, MovedTerms, PromisedRefund
+from veltrix.domain.orders.registration import Registration, Ticket
+
+_FULL_PERCENT: Final = 100
 
 
 def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Registration) -> MovedTerms:
@@ -41,26 +45,19 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
     old_spec = event.spec
     now_ms = new.decided_ms
     lead_ms = (new.payment and new.payment.lead_ms) or 0
-    # The old deadlines count from the old start minus the old lead. Shifted, they count from the new start.
-    shift_ms = (
-        0 if lead_ms else target.planned_start_ms() - old_spec.planned_start_ms() + (old.payment.lead_ms or 0)
-    )
-    old_terms = best_refund_terms(old_spec, old)
     # This is empty if nothing was promised at purchase.
-    promised = [
-        replace(step, until_ms=step.until_ms + shift_ms) for step in old_terms if old.payment.promised
-    ]
+    promised = _carried_steps(old_spec, old, None, target, shifts=not lead_ms) if old.payment.promised else []
     is_paid = old.account.rebooked.funds or old.has_paid_elsewhere()
     if is_paid and event.status is not EventStatus.CANCELLED:
         current_percent = cancellation_refund_percent(old_spec, old, now_ms) or 0
+        if not old_spec.has_date():
+            promised = [step for step in promised if step.percent <= current_percent]
         # Treat the new occurrence's higher refund steps as already expired for this order.
         higher_refunds = [step for step in current_refund_terms(target) if step.percent > current_percent]
         lead_ms = max([lead_ms, *(step.until_ms - now_ms for step in higher_refunds)])
         if refund_percent_at((*promised, *current_refund_terms(target, lead_ms)), now_ms) < current_percent:
             # The new date is so near that the refund would drop, so the old deadlines apply too.
-            promised += old_terms
-            if old_spec.full_refund and has_full_refund_offer(old_spec, old, now_ms):
-                promised.append(PromisedRefund(old_spec.full_refund.until_ms, current_percent))
+            promised += _running_steps(old_spec, old, None, now_ms)
     type_pairs = [
         (old_ticket.category, new_ticket.category)
         for old_ticket, new_ticket in zip(old.rebooked_items(), new.tickets_and_donations(), strict=False)
@@ -70,6 +67,42 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
         lead_ms or UNSET,
         tuple(_extend_discount(discount, type_pairs) for discount in old.payment.discounts or ()) or UNSET,
     )
+
+
+def rebooked_ticket_terms(
+    spec: EventSpec, old: Registration, ticket: Ticket, target: EventSpec, now_ms: int
+) -> GrantedTerms | None:
+    """Return the terms that carry over for a ticket whose refund is higher than that of the oldest ticket."""
+    percent = cancellation_refund_percent(spec, old, now_ms, ticket) or 0
+    if percent <= (cancellation_refund_percent(spec, old, now_ms) or 0):
+        return None
+    steps = _carried_steps(spec, old, ticket, target, shifts=percent == _FULL_PERCENT or not spec.has_date())
+    steps = [step for step in steps if step.percent <= percent]
+    if refund_percent_at(tuple(steps), now_ms) < percent:
+        steps += _running_steps(spec, old, ticket, now_ms)
+    return GrantedTerms(now_ms, cap_refund_deadlines(best_steps(steps), target.planned_start_ms()))
+
+
+def _carried_steps(
+    spec: EventSpec, old: Registration, ticket: Ticket | None, target: EventSpec, *, shifts: bool
+) -> list[PromisedRefund]:
+    # The old deadlines count from the old start minus the old lead. Shifted, they count from the new start.
+    anchor_ms = spec.planned_start_ms() - ((old.payment and old.payment.lead_ms) or 0)
+    shift_ms = target.planned_start_ms() - anchor_ms if shifts else 0
+    return [replace(step, until_ms=step.until_ms + shift_ms) for step in best_refund_terms(spec, old, ticket)]
+
+
+def _running_steps(
+    spec: EventSpec, old: Registration, ticket: Ticket | None, now_ms: int
+) -> list[PromisedRefund]:
+    """Return the refunds that staying would give. At a postponed date, only an offer runs out."""
+    steps = list(best_refund_terms(spec, old, ticket))
+    if not spec.has_date():
+        percent = cancellation_refund_percent(replace(spec, full_refund=None), old, now_ms, ticket)
+        steps = [PromisedRefund(limits.CLOCK_MAX_MS, percent)] if percent else []
+    if spec.full_refund and has_full_refund_offer(spec, old, now_ms):
+        steps.append(PromisedRefund(spec.full_refund.until_ms, _FULL_PERCENT))
+    return steps
 
 
 def _extend_discount(discount: QuantityDiscount, type_pairs: Collection[tuple[str, str]]) -> QuantityDiscount:

@@ -14,6 +14,7 @@ class PassUse:
     id: str
     event: str
     starts_ms: int
+    """The start when the visit was booked. Only the occurrence's event has the current one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -139,6 +139,8 @@ class InvoiceLine:
     """Whether the line is a fee for a change to a cheaper ticket (since rules 11)."""
     slot_day: str | UnsetType = UNSET
     """The date of an add-on's time slot (since rules 14)."""
+    undated: bool | UnsetType = UNSET
+    """Whether a postponement has abandoned the line's `day` (since rules 15)."""
 
 
 @dataclass(frozen=True, slots=True)

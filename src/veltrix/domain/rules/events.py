@@ -118,7 +118,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         ticket_types = (replace(kind, withdrawn=_is_withdrawn(context, kind)) for kind in spec.categories)
         spec = replace(spec, categories=tuple(ticket_types))
     changed_fields = _changed_fields(event.spec, spec)
-    revives_ended_event = body.rescheduling and _has_just_ended(context)
+    revives_ended_event = body.rescheduling and (_has_just_ended(context) or _is_ended_pass_sale(context))
     if not revives_ended_event and (refusal := finished_refusal(event)):
         if changed_fields != "archived":
             return refusal
@@ -181,6 +181,15 @@ def _has_only_automatic_change(event: Event, version: int) -> bool:
 def _has_just_ended(context: Context) -> bool:
     """The API looks for check-ins, because the rules do not load all orders."""
     return has_just_ended(context.event, context.now_ms, is_unattended=context.has(Fix.POSTPONEMENT))
+
+
+def _is_ended_pass_sale(context: Context) -> bool:
+    event = context.event
+    return (
+        context.has(Fix.PASSES_OUTLAST_BREAKS)
+        and event.status is EventStatus.ENDED
+        and event.spec.sells_passes
+    )
 
 
 def _rescheduled(context: Context, event: Event, options: Rescheduling) -> Event:

@@ -285,8 +285,9 @@ def _add_invoice(
     )
     charged = charged.without(other_tickets)
     other_charges = draft.other_charges.without(other_tickets)
+    undated = (not spec.has_date() and draft.rules >= Fix.UNKNOWN_TIMES.since) or UNSET
     lines, starts, ends = _with_service_days(
-        charged.lines, other_charges.lines, service_time(spec, after), earlier_documents
+        charged.lines, other_charges.lines, service_time(spec, after), earlier_documents, undated
     )
     if not lines or len(earlier_documents) >= limits.INVOICES_MAX:
         return
@@ -318,7 +319,7 @@ def _add_invoice(
         range=_number_range(event),
         refunded_dates=tuple(day.starts_local[:10] for day in refunded_days(spec, after)) or UNSET,
         separate=bool(other_tickets and open_invoices(after, order)) or UNSET,
-        undated=(not spec.has_date() and draft.rules >= Fix.UNKNOWN_TIMES.since) or UNSET,
+        undated=any(line.undated for line in lines) or undated,
     )
     after.invoices = (*(after.invoices or ()), invoice)
     if order == order_awaiting_invoice(after):
@@ -385,6 +386,7 @@ def _with_service_days(
     other_lines: tuple[InvoiceLine, ...],
     service_period: tuple[str, str],
     earlier_documents: Sequence[Invoice],
+    undated: bool | UnsetType,
 ) -> tuple[tuple[InvoiceLine, ...], str, str]:
     """Return all invoice lines, and the start and end of the service period.
 
@@ -410,7 +412,10 @@ def _with_service_days(
 
     if any(line.day for line in other_lines):
         days = [day_of(line, line.day or service_period[0].partition("T")[0]) for line in lines]
-        dated = tuple(replace(line, day=day) for line, day in zip(lines, days, strict=True))
+        dated = tuple(
+            replace(line, day=day, undated=line.undated if line.day else undated)
+            for line, day in zip(lines, days, strict=True)
+        )
         return dated, min(days), max(days)
     # If only cancellation fees remain, the invoice keeps its earlier service period.
     if earlier_documents and lines and all(line.kept for line in lines):

@@ -13,7 +13,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import CorrectPass, ReturnVisit, UsePass, Withdraw
-from veltrix.domain.facts import VISIT_USED, VISITS_CORRECTED, WITHDRAWN, FactKind
+from veltrix.domain.facts import GIFT_WITHDRAWN, VISIT_USED, VISITS_CORRECTED, WITHDRAWN, FactKind
 from veltrix.domain.orders.registration import (
     ACTIVE,
     Pass,
@@ -25,6 +25,8 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.passes import (
     apply_withdrawal,
+    extended_pass,
+    giver_may_withdraw,
     may_withdraw,
     pass_state,
     pass_terms_of,
@@ -84,6 +86,8 @@ def return_visit(context: Context, body: ReturnVisit) -> StepResult:
     uses = tuple(use for use in state.uses if use.id != body.visit)
     if len(uses) == len(state.uses):
         return accepted()
+    if body.usable_until_ms and registration.status in ACTIVE:
+        state = extended_pass(context.event.spec, registration, body.usable_until_ms)
     # Returned visits share the reason `VISIT_USED`, for which no mail is sent.
     return _change_pass(context, registration, replace(state, uses=uses), VISIT_USED)
 
@@ -105,10 +109,7 @@ def correct_pass(context: Context, body: CorrectPass) -> StepResult:
 
 
 def withdraw(context: Context, body: Withdraw) -> StepResult:
-    """Cancel a pass within the legal withdrawal period. Only visits that took place are charged.
-
-    These are the visits that have begun, and those that were checked in early (`body.admitted`).
-    """
+    """Cancel a pass within the legal withdrawal period. Only visits that took place are charged."""
     registration = find_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
@@ -120,9 +121,12 @@ def withdraw(context: Context, body: Withdraw) -> StepResult:
     # `envelope.seat` is set if the command came through one attendee's ticket link, not from the buyer.
     if context.envelope.seat is not None or not may_withdraw(spec, registration, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "the time to withdraw from the contract is over")
+    if body.by_giver and not giver_may_withdraw(spec, registration, context.now_ms):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "the holder of the gift has booked a visit")
     after = next_version(context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
-    apply_withdrawal(spec, after, context.now_ms, body.admitted or ())
-    return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after, reason=WITHDRAWN))
+    apply_withdrawal(spec, after, context.now_ms, body)
+    reason = GIFT_WITHDRAWN if body.by_giver else WITHDRAWN
+    return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after, reason=reason))
 
 
 def _change_pass(context: Context, registration: Registration, state: Pass, reason: str) -> StepResult:

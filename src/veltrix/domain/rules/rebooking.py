@@ -177,6 +177,8 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
     event = context.event
     after = next_version(context, registration)
     after.seats = tuple(_joined_ticket(ticket, body) for ticket in after.seats)
+    own_terms = dict(zip(body.seats, body.ticket_terms or (), strict=False))
+    after.seats = tuple(replace(item, terms=own_terms.get(item.number) or item.terms) for item in after.seats)
     books = bookkeeper_of(after)
     books.take_over(handover, body.seats)
     books.test_payments += body.test_payments or ()

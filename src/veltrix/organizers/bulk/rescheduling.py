@@ -44,7 +44,7 @@ from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import moved_rows
 from veltrix.domain.statement import granted_refund_minor
 from veltrix.domain.validation.event import Fault, check_entered_draw, check_period, check_spec, is_time_zone
-from veltrix.events.operations import OccurrenceListener, edited_occurrence, has_ended_finally
+from veltrix.events.operations import edited_occurrence, has_ended_finally
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.steps import At, NextStep, Step
@@ -104,7 +104,6 @@ class RescheduleOperations:
         submitter: CommandSubmitter,
         system_commands: SystemCommands,
         jobs: JobRunner,
-        occurrences: OccurrenceListener,
         helper_links: HelperLinks,
         count_wallet_passes: Callable[[str], Awaitable[int]],
         messages: MessageSender,
@@ -117,7 +116,6 @@ class RescheduleOperations:
         self._submitter = submitter
         self._system_commands = system_commands
         self._jobs = jobs
-        self._occurrences = occurrences
         self._helper_links = helper_links
         self._count_wallet_passes = count_wallet_passes
         self.job_kind = JobKind(
@@ -203,10 +201,7 @@ class RescheduleOperations:
                 event=event.id, dedup_key=f"{identity.key} {event.version}", language=request.language,
             )  # fmt: skip
         envelope = self._submitter.envelope(identity, cached_event, command, fingerprint_data)
-        response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
-        if request.series is None:
-            await self._occurrences.on_occurrence_changed(replace(event, spec=spec))
-        return response
+        return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
     async def _new_spec(self, cached_event: CachedEvent, body: RescheduleBody | PostponeBody) -> EventSpec:
         """Return the rescheduled event's spec, for both the preview and the change. Raises `Problem`."""

@@ -18,7 +18,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
-from veltrix.domain.commands import CorrectPass, Withdraw
+from veltrix.domain.commands import CorrectPass
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
@@ -44,6 +44,7 @@ from veltrix.schemas.access_codes import Instant
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import parse_instant
 from veltrix.schemas.registration_responses import Changed, format_timestamp
+from veltrix.series.passes.gifts import Gifts
 from veltrix.series.passes.visits import ROUTE, Visit, VisitIn, VisitStage
 from veltrix.series.passes.visits import PassVisits as Visits
 from veltrix.web.authorization import Audience
@@ -109,6 +110,7 @@ class PassOperations:
         submitter: CommandSubmitter,
         registrations: RegistrationOperations,
         visits: Visits,
+        gifts: Gifts,
     ) -> None:
         self._vault = vault
         self._clock = clock
@@ -117,6 +119,7 @@ class PassOperations:
         self._submitter = submitter
         self._registrations = registrations
         self.visits = visits
+        self.gifts = gifts
 
     @Operation(
         "GET",
@@ -257,7 +260,8 @@ class PassOperations:
         "Withdraw from the purchase of a pass",
         PUBLIC,
         "Possible for 14 days after the purchase. The price is refunded, less past visits. Tickets for "
-        "later dates are cancelled, even if they were transferred.",
+        "later dates are cancelled, even if they were transferred. So is a gift voucher that the buyer has "
+        "given away, unless its visit is booked.",
         scope=Scope.WRITE,
         open_to=Audience.CONTACT,
         idempotency=Idempotency.COMMAND,
@@ -278,20 +282,10 @@ class PassOperations:
         self, request: HttpRequest, body: WithdrawBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         _require_pass(access)
-        return await self._registrations.submit_action(
-            request, "withdraw", access, await self.build_withdrawal(access), body
-        )
-
-    async def build_withdrawal(self, access: RegistrationAccess) -> Withdraw:
-        """Build the command that withdraws from the purchase of a pass. Raises `Problem`.
-
-        Past visits are not refunded. The command also names the visits that are checked in although their
-        occurrences have not started, because the pass itself does not record check-ins.
-        """
-        checked_in_visit_ids = await self.visits.checked_in_early(
-            access.cached_event.event.organizer, access.registration
-        )
-        return Withdraw(access.registration.id, checked_in_visit_ids or UNSET)
+        if (versions := request.if_match()) is None or access.registration.version in versions:
+            await self.gifts.withdraw(access)
+        command = await self.visits.build_withdrawal(access.cached_event, access.registration)
+        return await self._registrations.submit_action(request, "withdraw", access, command, body)
 
     async def pass_out(self, access: RegistrationAccess) -> CardOut:
         """The balance of a pass, with its visits; a holder sees only their own. Raises `Problem`."""

@@ -32,6 +32,7 @@ from veltrix.ports.paging import all_registrations
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore, StoredBranding
+from veltrix.records.store import Record
 from veltrix.schemas.prices import PriceIn
 from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT
 from veltrix.schemas.registration_responses import Price
@@ -140,8 +141,7 @@ class PassSaleOperations:
         problems=("unknown_series",),
     )
     async def read(self, organizer: str, series_id: str) -> CardSaleOut:
-        series = await self._store.find(organizer, series_id)
-        return await self.summarize(series.value)
+        return await self.summarize(await self._store.find(organizer, series_id))
 
     @Operation(
         "POST",
@@ -166,7 +166,7 @@ class PassSaleOperations:
         ticket_type_key = body.ticket or next(iter(ticket_types))
         if ticket_type_key not in ticket_types:
             raise invalid_body(FieldFault("/ticket", "no_choice"))
-        sale = await self._active_sale(series)
+        sale = await self._sale_for(series, body.price)
         if sale is not None and (currency := sale.spec.categories[0].currency) != body.price.currency:
             raise invalid_body(FieldFault("/price/currency", "other_currency", {"currency": currency}))
         if body.visits == 1 and series.events:
@@ -184,12 +184,12 @@ class PassSaleOperations:
         job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
         if job.value.status is not JobStatus.DONE:
             raise Problem(job.value.problem or "overloaded").retry_after(5)
-        summary = await self.summarize((await self._store.find(organizer, series_id)).value)
+        summary = await self.summarize(await self._store.find(organizer, series_id))
         return created_response(summary, f"/v1/series/{series_id}/cards")
 
-    async def summarize(self, series: Series) -> CardSaleOut:
+    async def summarize(self, record: Record[Series]) -> CardSaleOut:
         """The passes on offer, and the totals of passes sold and visits used."""
-        queries = self._queries
+        queries, series = self._queries, record.value
         view = await queries.event(series.card) if series.card else None
         summary = CardSaleOut(event=None, url=None, offers=[], sold=0, visits=0, used=0, left=0)
         if view is None:
@@ -210,8 +210,16 @@ class PassSaleOperations:
             for ticket_type in spec.categories
             if ticket_type.card is not None
         ]
-        now_ms = self._clock.now_ms()
-        async for registration in all_registrations(queries, Filter(view.event.id)):
+        await self._add_totals(summary, view.event)
+        for sale in await self._store.pass_sales.records.load_all(view.event.organizer, about=record.id):
+            earlier = None if sale.id == series.card else await queries.event(sale.id)
+            if earlier and earlier.event.status is EventStatus.ENDED:
+                await self._add_totals(summary, earlier.event)
+        return summary
+
+    async def _add_totals(self, summary: CardSaleOut, sale: Event) -> None:
+        spec, now_ms = sale.spec, self._clock.now_ms()
+        async for registration in all_registrations(self._queries, Filter(sale.id)):
             if registration.status is RegistrationStatus.CONFIRMED:
                 summary.sold += len(pass_terms_of(spec, registration))
                 summary.visits += total_visits(spec, registration)
@@ -219,13 +227,12 @@ class PassSaleOperations:
                 summary.left += (
                     visits_left(spec, registration) if now_ms < valid_until_ms(spec, registration) else 0
                 )
-        return summary
 
     async def step(self, context: _Context) -> NextStep:
         """Create the event that sells passes, or add a ticket type to the existing one."""
         params, organizer = context.params, context.organizer
         series = (await self._store.find(organizer, params.series)).value
-        sale = await self._active_sale(series)
+        sale = await self._sale_for(series, params.price)
         if sale is None:
             settings = await self._sync.current_settings(organizer, series)
             sale_id = await self._create_sale(context, params.series, series, settings)
@@ -236,6 +243,9 @@ class PassSaleOperations:
 
             await self._sync.sync_if_changed(await self._store.update(organizer, params.series, change))
             return Step.DONE
+        if sale.status is EventStatus.ENDED:
+            await self._sync.resume(sale, params.series, await self._sync.current_settings(organizer, series))
+            return Step.CONTINUE
         languages = await self._sync.languages(organizer, sale.spec.languages)
         settings = series.card_model or await self._sync.current_settings(organizer, series)
         ticket_type = _pass_ticket_type(
@@ -249,13 +259,21 @@ class PassSaleOperations:
             await self._requests.send(
                 context, "PATCH", path, body, item_key="add", series=SeriesMembership(params.series)
             )
+        await self._sync.sync(context, params.series)  # opens a resumed sale
         return Step.DONE
 
-    async def _active_sale(self, series: Series) -> Event | None:
-        """The event that sells the passes; None if there is none, or it is cancelled or has ended."""
+    async def _sale_for(self, series: Series, price: PriceIn) -> Event | None:
+        """Return the event to which a new offer is added, or None if the offer needs a new one."""
         view = await self._queries.event(series.card) if series.card else None
-        is_over = view is not None and view.event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
-        return None if view is None or is_over else view.event
+        if view is None or view.event.status is EventStatus.CANCELLED:
+            return None
+        sale = view.event
+        can_continue = sale.status is not EventStatus.ENDED or (
+            sale.spec.categories[0].currency == price.currency
+            and not await self._store.pass_sales.is_stopped(sale)
+            and await self._sync.can_resume(sale)
+        )
+        return sale if can_continue else None
 
     async def _create_sale(
         self, context: _Context, series_id: str, series: Series, settings: PassSaleSettings

@@ -6,6 +6,9 @@ payment methods, questions and access codes, and is open while occurrences are o
 A sync is a three-way merge. Suppose that the occurrences begin to accept bank transfers. The current settings
 then differ from those of the last sync (`Series.card_model`), and a job patches the sale. If the sale's own
 payment methods also differ from the last sync, the organizer has edited them, and they are left alone.
+
+The sale ends when the last occurrence starts. A new occurrence resumes it, but leaves it closed if the
+organizer had stopped it.
 """
 
 from __future__ import annotations
@@ -18,13 +21,25 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.commands.event_cache import EventCache
-from veltrix.domain.events.event import Event, QuestionKind, SeriesAnnouncement, SeriesMembership, Text
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.domain.commands import ChangeEvent, CloseEvent, Command, Rescheduling
+from veltrix.domain.events.event import (
+    Event,
+    EventStatus,
+    QuestionKind,
+    SeriesAnnouncement,
+    SeriesMembership,
+    Text,
+)
+from veltrix.domain.events.local_times import local_time
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rules_versions import Fix
 from veltrix.events.copies import body_of_spec
 from veltrix.formatting.formats import written_languages
 from veltrix.jobs.api_requests import JobApiClient
-from veltrix.jobs.runner import JobContext, JobKind, JobRunner, NoProgress
+from veltrix.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner, NoProgress
 from veltrix.jobs.steps import NextStep, Step
+from veltrix.jobs.system_commands import SystemCommands, named_command_id
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
@@ -33,10 +48,15 @@ from veltrix.schemas.event_parsing import parse_event_spec
 from veltrix.schemas.events import EventIn, editable_fields
 from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, is_finite
 from veltrix.series.occupancy import PUBLISHED_STATUSES
-from veltrix.series.occurrence_generator import active_occurrences, series_api_key, template_title
+from veltrix.series.occurrence_generator import (
+    active_occurrences,
+    series_api_key,
+    template_title,
+    upcoming_occurrences,
+)
 from veltrix.series.passes.labels import gift_sale_title, pass_sale_title, pass_text, series_title_in
 from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION
-from veltrix.series.records import PassSaleSettings, Series, SeriesStore
+from veltrix.series.records import KIND, PassSaleSettings, Series, SeriesStore
 from veltrix.web.problems import Problem
 
 _ENDLESS_SALE_DURATION: Final = timedelta(days=5 * 365)
@@ -69,7 +89,9 @@ class PassSaleSync:
         jobs: JobRunner,
         store: SeriesStore,
         requests: JobApiClient,
+        commands: SystemCommands,
     ) -> None:
+        self._commands = commands
         self._queries = queries
         self._clock = clock
         self._event_cache = event_cache
@@ -96,7 +118,10 @@ class PassSaleSync:
         template. Otherwise they come from the next published occurrence, which has what the organizer filled
         in when opening it.
         """
-        occurrences = active_occurrences(series, self._clock.now_ms())
+        now_ms = self._clock.now_ms()
+        # A postponed occurrence keeps a sale going, but starts none.
+        was_on_sale = series.card_model is None or series.card_model.on_sale
+        occurrences = [date for date in active_occurrences(series, now_ms) if was_on_sale or not date.undated]
         is_endless = not is_finite(series.calendar, series.zone)
         occurrence_body = series.template
         on_sale = series.open and (is_endless or bool(occurrences))
@@ -108,7 +133,7 @@ class PassSaleSync:
                 occurrence_body = body_of_spec(view.event.spec, hashes)
                 on_sale = True
                 break
-        last_start = "" if is_endless else max((occurrence.starts for occurrence in series.dates), default="")
+        last_start = "" if is_endless else _last_start(series, now_ms)
         # Passes exist only for admission tickets, not for add-ons or donations (which admit nobody).
         tax_by_ticket_type = {
             ticket_type["key"]: {name: ticket_type[name] for name in _TAX_FIELDS}
@@ -133,7 +158,11 @@ class PassSaleSync:
         if series.card_model is None:  # created by a release that did not store the settings
             await self._store.records.change(record, msgspec.structs.replace(series, card_model=settings))
             return
-        if _without_wording(settings) == _without_wording(series.card_model):
+        view = await self._queries.event(series.card)
+        if view and view.event.status is EventStatus.ENDED:
+            if not await self._should_resume(view.event, settings):
+                return
+        elif _without_wording(settings) == _without_wording(series.card_model):
             return
         digest = blake2b(msgspec.json.encode(settings), digest_size=8).hexdigest()
         api_key = series_api_key(record.document.organizer, record.id)
@@ -142,14 +171,21 @@ class PassSaleSync:
         await self._jobs.start(api_key, self.job_kind, PassSyncParams(record.id), dedup_key=idempotency_key)
 
     async def step(self, context: _Context) -> NextStep:
+        return await self.sync(context, context.params.series)
+
+    async def sync(self, context: AnyJobContext, series_id: str) -> NextStep:
         """Apply the new settings to the event. They are saved last, so that a retry after a crash misses
         nothing."""
-        series_id = context.params.series
         series = (await self._store.find(context.organizer, series_id)).value
-        old_settings = series.card_model
         new_settings = await self.current_settings(context.organizer, series)
         view = await self._queries.event(series.card)
-        if view is not None and old_settings is not None:
+        old_settings = series.card_model
+        if view and view.event.status is EventStatus.ENDED:
+            if await self._should_resume(view.event, new_settings):
+                await self.resume(view.event, series_id, new_settings)
+                return Step.CONTINUE
+            new_settings = old_settings or new_settings  # an ended sale accepts no changes
+        elif view is not None and old_settings is not None:
             patch = await self.build_patch(view.event, old_settings, new_settings)
             path = f"/v1/events/{series.card}"
             membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
@@ -159,10 +195,12 @@ class PassSaleSync:
                 options["keep_sold_vat"] = True
             for name, value in patch.items():  # separately, so that a refused field does not block the others
                 await self._send_ignoring_refusal(context, "PATCH", path, {name: value} | options, membership)
-            if new_settings.on_sale != old_settings.on_sale:
-                await self._send_ignoring_refusal(
-                    context, "POST", f"{path}/{'open' if new_settings.on_sale else 'close'}"
-                )
+            if old_settings.on_sale and not new_settings.on_sale:
+                await self._submit(await self._event_cache.latest(series.card), CloseEvent())
+            elif new_settings.on_sale != old_settings.on_sale and not await self._store.pass_sales.is_stopped(
+                view.event
+            ):
+                await self._send_ignoring_refusal(context, "POST", f"{path}/open")
 
         def change(current: Series) -> Series:
             return msgspec.structs.replace(
@@ -172,6 +210,45 @@ class PassSaleSync:
         # The occurrences may have changed again while this job ran.
         await self.sync_if_changed(await self._store.update(context.organizer, series_id, change))
         return Step.DONE
+
+    async def _should_resume(self, sale: Event, settings: PassSaleSettings) -> bool:
+        # An occurrence still counts as upcoming in the minute of its start, in which the sale ends.
+        has_time_left = not settings.last or settings.last > local_time(
+            self._clock.now_ms(), sale.spec.time_zone
+        )
+        return (
+            settings.on_sale
+            and has_time_left
+            and await self._store.pass_sales.has_new_date(sale)
+            and await self.can_resume(sale)
+        )
+
+    async def can_resume(self, sale: Event) -> bool:
+        return await self._commands.has_fix(await self._event_cache.find(sale.id), Fix.PASSES_OUTLAST_BREAKS)
+
+    async def resume(self, sale: Event, series_id: str, settings: PassSaleSettings) -> None:
+        """Turn an ended sale into a closed one, which the next sync updates and opens. Raises `Problem`."""
+
+        def as_closed(series: Series) -> Series:
+            synced = msgspec.structs.replace(series.card_model or settings, last=settings.last, on_sale=False)
+            return msgspec.structs.replace(series, card_model=synced)
+
+        await self._store.update(sale.organizer, series_id, as_closed)
+        now = local_time(self._clock.now_ms(), sale.spec.time_zone)
+        starts = sale.spec.starts_local if _sale_end(settings, sale.spec.starts_local) > now else now
+        spec = replace(sale.spec, starts_local=starts, ends_local=_sale_end(settings, starts))
+        command = ChangeEvent(
+            spec, sale.version, silent=True, rescheduling=Rescheduling(revalidates=False, reopens=False)
+        )
+        refusal = await self._submit(await self._event_cache.latest(sale.id), command)
+        if refusal and refusal is not Refusal.VERSION_CONFLICT:  # another job may have been first
+            raise Problem(refusal)
+
+    async def _submit(self, sale: CachedEvent, command: CloseEvent | ChangeEvent) -> Refusal | None:
+        name = _command_name(type(command), sale.event.version)
+        if (decided := await self._commands.submit_named(sale, command, KIND, name)) is None:
+            raise Problem("overloaded")
+        return decided.decision.refusal
 
     async def _keeps_sold_vat(self, series: Series) -> bool:
         """Whether the latest change of an occurrence's VAT was only for later sales."""
@@ -223,7 +300,7 @@ class PassSaleSync:
 
     async def _send_ignoring_refusal(
         self,
-        context: _Context,
+        context: AnyJobContext,
         method: str,
         path: str,
         body: object = None,
@@ -235,6 +312,31 @@ class PassSaleSync:
         except Problem as problem:
             if problem.is_retryable:
                 raise
+
+
+def _command_name(kind: type[Command], version: int) -> str:
+    return f"{kind.__name__}/{version}"
+
+
+def is_pause(sale: Event, command_id: str) -> bool:
+    """Whether the command that led to this version of the sale has closed it for lack of dates."""
+    return command_id == named_command_id(sale, KIND, _command_name(CloseEvent, sale.version - 1))
+
+
+def _last_start(series: Series, now_ms: int) -> str:
+    """Return `PassSaleSettings.last` for a finite series. A sale's end cannot move into the past."""
+    upcoming = upcoming_occurrences(series, now_ms)
+    if not upcoming:
+        return series.card_model.last if series.card_model else ""
+    return "" if any(occurrence.undated for occurrence in upcoming) else upcoming[-1].starts
+
+
+def endless_sale_end(starts_local: str) -> str:
+    return f"{datetime.fromisoformat(starts_local) + _ENDLESS_SALE_DURATION:{LOCAL_TIME_FORMAT}}"
+
+
+def _sale_end(settings: PassSaleSettings, starts_local: str) -> str:
+    return settings.last if settings.last > starts_local else endless_sale_end(starts_local)
 
 
 def pass_sale_fields(
@@ -262,11 +364,10 @@ def pass_sale_fields(
         ]
         for name in _CODE_LISTS
     }
-    default_end = f"{datetime.fromisoformat(starts_local) + _ENDLESS_SALE_DURATION:{LOCAL_TIME_FORMAT}}"
     fields = settings.fields | codes
     if {ticket_type["card"]["visits"] for ticket_type in ticket_types if ticket_type["card"]} == {1}:
         fields["title"] = gift_sale_title(fields["title"])
-    return fields | {"ends_at": settings.last if settings.last > starts_local else default_end}
+    return fields | {"ends_at": _sale_end(settings, starts_local)}
 
 
 def pass_tax(ticket_type: Mapping[str, Any], price_minor: int) -> dict[str, Any]:

@@ -27,9 +27,9 @@ from veltrix.commands.booked_occurrences import is_same_person
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReturnVisit, UsePass
+from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReturnVisit, UsePass, Withdraw
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.events.times import known_or
 from veltrix.domain.facts import VISIT_USED, FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
@@ -44,6 +44,7 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.passes import consumes_visit, is_late_cancellation, pass_ids, pass_state, pass_terms_of
+from veltrix.domain.slots.timetable import find_slot
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.jobs.stalls import WorkKind
@@ -51,8 +52,8 @@ from veltrix.jobs.system_commands import FENCED, SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.ports.documents import Documents
 from veltrix.ports.queries import Queries
-from veltrix.ports.system import Clock, Entropy
-from veltrix.ports.vault import Vault
+from veltrix.ports.registration import Ports
+from veltrix.ports.system import Entropy
 from veltrix.records.store import Record, RecordStore
 from veltrix.registrations.register import RegisterHandler
 from veltrix.registrations.transfers import follow_transfers
@@ -66,6 +67,7 @@ from veltrix.schemas.registration_requests import (
     TimedAddOnIn,
     escape_pointer,
 )
+from veltrix.series.records import SeriesStore
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
@@ -113,7 +115,8 @@ class Visit(msgspec.Struct):
     """The id of the event that sold the pass."""
     date: str
     """The event id of the occurrence."""
-    starts_ms: int
+    booked_start_ms: int = msgspec.field(name="starts_ms")
+    """The start at the time of the request, for which the pass must be valid."""
     command: str
     """The id of the command that requests the seat."""
     registration: str = ""
@@ -162,20 +165,20 @@ class PassVisits:
 
     def __init__(
         self,
-        queries: Queries,
-        vault: Vault,
-        clock: Clock,
+        ports: Ports,
         event_cache: EventCache,
         submitter: CommandSubmitter,
         system_commands: SystemCommands,
         store: VisitStore,
+        series: SeriesStore,
         register: RegisterHandler,
         retries: Retries,
         reactions: ReactionStore,
     ) -> None:
-        self._queries = queries
-        self._vault = vault
-        self._clock = clock
+        self._queries = ports.queries
+        self._vault = ports.vault
+        self._clock = ports.clock
+        self._series = series
         self._event_cache = event_cache
         self._submitter = submitter
         self._register = register
@@ -225,7 +228,7 @@ class PassVisits:
             card=visit_pass.id,
             sale=visit_pass.event,
             date=event.id,
-            starts_ms=event.spec.planned_start_ms(),
+            booked_start_ms=event.spec.planned_start_ms(),
             command=command,
         )
         visit.actor, visit.holder, visit.choice = request.actor, visit_pass.holder, choice
@@ -260,7 +263,7 @@ class PassVisits:
                 card=pass_id,
                 sale=visit_pass.event,
                 date=use.event,
-                starts_ms=use.starts_ms,
+                booked_start_ms=use.starts_ms,
                 command="",
                 stage=VisitStage.BOOKED,
             )
@@ -300,16 +303,25 @@ class PassVisits:
         records = await self._store.records.load_all(organizer, about=pass_id)
         return [record.value.registration for record in records if record.value.registration]
 
-    async def checked_in_early(self, organizer: str, visit_pass: Registration) -> tuple[str, ...]:
-        """The ids of a pass's visits that are checked in although their occurrences have not started."""
+    async def build_withdrawal(self, sale: CachedEvent, visit_pass: Registration) -> Withdraw:
+        """Build the command that withdraws from the purchase of a pass, whose past visits are not refunded.
+
+        The pass records neither check-ins nor moved dates, so the command names these visits.
+        """
         now_ms = self._clock.now_ms()
-        visit_ids = []
-        for record in await self.used_visits(organizer, visit_pass):
-            if record.value.stage is VisitStage.BOOKED and record.value.starts_ms > now_ms:
-                ticket = await self._current_ticket(record.value)
-                if ticket is not None and _is_checked_in(ticket):
-                    visit_ids.append(record.id)
-        return tuple(visit_ids)
+        held, due = set[str](), set[str]()
+        for record in await self.used_visits(sale.event.organizer, visit_pass):
+            ticket = (
+                await self._current_ticket(record.value) if record.value.stage is VisitStage.BOOKED else None
+            )
+            date = await self._load_occurrence(ticket.event if ticket else record.value.date)
+            if (ticket and ticket.checked_in()) or (date and date.event.spec.has_begun(now_ms)):
+                held.add(record.id)
+            if record.value.booked_start_ms <= now_ms:
+                due.add(record.id)
+        command = Withdraw(visit_pass.id, tuple(sorted(held - due)) or UNSET)
+        exact = replace(command, upcoming=tuple(sorted(due - held)) or UNSET)
+        return exact if await self._commands.can_decide(sale, exact) else command
 
     async def advance(self, record: Record[Visit]) -> Record[Visit]:
         """Advance a visit as far as possible now, and return it. A `due_ms` of 0 ends the checks."""
@@ -384,10 +396,13 @@ class PassVisits:
         await self._queries.sync_reads()  # avoid a stale read: the next check may be weeks away
         ticket = await self._current_ticket(visit)
         occurrence = None if ticket is None else await self._load_occurrence(ticket.event)
-        if ticket is None or not consumes_visit(ticket) or occurrence is None:
+        if ticket is None or occurrence is None:
             return await self._return_visit(record, visit)
         spec, status = occurrence.event.spec, occurrence.event.status
-        if status is EventStatus.CANCELLED or _is_cancelled_after_transfer(spec, ticket):
+        slot = find_slot(spec, ticket.tickets(with_ended=True)[0].slot)
+        if status is EventStatus.CANCELLED or (slot and slot.is_closed and not consumes_visit(ticket)):
+            return await self._return_visit(record, visit, await self._usable_until_ms(occurrence.event))
+        if not consumes_visit(ticket) or _is_cancelled_after_transfer(spec, ticket):
             return await self._return_visit(record, visit)
         visit_pass = await self._current_pass(record)
         # It is too late to cancel the ticket. Watch it for as long as its occurrence may be called off.
@@ -404,6 +419,14 @@ class PassVisits:
             return 0
         ends_ms = known_or(spec.ends_ms(), now_ms + limits.DAY_MS)
         return ends_ms if ticket.event == visit.date else min(now_ms + _POLL_MS, ends_ms)
+
+    async def _usable_until_ms(self, cancelled: Event) -> int:
+        """Return how long the visit of a cancelled date stays usable: some weeks, and for the next date."""
+        membership = cancelled.spec.series
+        series = await self._series.get_cached(cancelled.organizer, membership.id) if membership else None
+        missed_ms = max(self._clock.now_ms(), known_or(cancelled.spec.starts_ms(), 0))
+        next_ms = series.next_start_ms(missed_ms) if series else None
+        return max(missed_ms + limits.PASS_EXTENSION_DAYS * limits.DAY_MS, next_ms or 0)
 
     async def _current_ticket(self, visit: Visit) -> Registration | None:
         """The registration that has the visit's ticket now, after any transfers and rebookings."""
@@ -448,10 +471,10 @@ class PassVisits:
         current = await self._current_ticket(record.value)
         return current is None or current.id == ticket.id
 
-    async def _return_visit(self, record: Record[Visit], visit: Visit) -> int:
+    async def _return_visit(self, record: Record[Visit], visit: Visit, usable_until_ms: int = 0) -> int:
         """Credit the visit back to its pass, following concurrent transfers.
 
-        Return 0 when done, or a retry time.
+        `usable_until_ms` is set after the organizer's cancellation. Return 0 when done, or a retry time.
         """
         sale = await self._event_cache.latest(visit.sale)
         tried_pass_ids = set[str]()
@@ -462,6 +485,10 @@ class PassVisits:
             visit_pass := await self._current_pass(record)
         ) is not None and visit_pass.id not in tried_pass_ids:
             command = ReturnVisit(visit_pass.id, record.id)
+            if usable_until_ms:
+                await self._series.pass_sales.note_returned_visit(sale.event, visit_pass.id)
+                extending = replace(command, usable_until_ms=usable_until_ms)
+                command = extending if await self._commands.can_decide(sale, extending) else command
             command_name = f"{record.id}/return/{visit_pass.id}"
             if await self._commands.submit_named(sale, command, "card", command_name) is None:
                 return self._clock.now_ms() + _RETRY_MS
@@ -475,7 +502,7 @@ class PassVisits:
         yet."""
         visit = record.value
         sale = await self._event_cache.latest(visit.sale)
-        command = UsePass(visit.card, record.id, visit.date, visit.starts_ms)
+        command = UsePass(visit.card, record.id, visit.date, visit.booked_start_ms)
         result = await self._commands.submit_named(sale, command, "card", f"{record.id}/use")
         return None if result is None else result.decision
 
@@ -635,9 +662,5 @@ def _is_cancelled_after_transfer(spec: EventSpec, ticket: Registration) -> bool:
 def _covers(visit_pass: Registration | None, ticket: Registration) -> bool:
     """Whether the pass that counts a visit still pays for its ticket."""
     return visit_pass is not None and (
-        visit_pass.status is not RegistrationStatus.CANCELLED or _is_checked_in(ticket)
+        visit_pass.status is not RegistrationStatus.CANCELLED or ticket.checked_in()
     )
-
-
-def _is_checked_in(registration: Registration) -> bool:
-    return registration.checked_in()

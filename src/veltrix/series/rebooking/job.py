@@ -36,7 +36,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.bookings import awaits_shared_transfer
-from veltrix.domain.money.moved_terms import rebooked_terms
+from veltrix.domain.money.moved_terms import rebooked_terms, rebooked_ticket_terms
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import all_steps
 from veltrix.domain.money.returns import kept_donations
@@ -282,6 +282,14 @@ class RebookingJob:
                 test_payments=old.account.test_payments or UNSET,
                 shared_deadline_ms=departure.shared_deadline_ms,
             )
+        ticket_terms = tuple(
+            rebooked_ticket_terms(source.event.spec, old, ticket, target.event.spec, new.decided_ms)
+            for ticket in _tickets_with_addons(old)
+        )
+        if any(ticket_terms) and await self._gateway.has_rules(
+            target.partition, Fix.TICKET_REFUND_RIGHTS.since
+        ):
+            command = replace(command, ticket_terms=ticket_terms)
         decision = await self._submit(context, new, command, f"join-{progress.refused_joins}")
         if decision.outcome is Outcome.ACCEPTED:
             await replacements.review_booking(organizer, old, new)

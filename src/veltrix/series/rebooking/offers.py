@@ -21,7 +21,7 @@ from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, TicketType
 from veltrix.domain.money.bookings import awaits_shared_transfer, is_incomplete
-from veltrix.domain.money.refunds import has_full_refund_offer
+from veltrix.domain.money.refunds import bought_ms, has_full_refund_offer
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.orders.registration import (
     ACTIVE,
@@ -180,7 +180,7 @@ class Rebookings:
             await self._store.get_cached(event.organizer, event.spec.series.id) if event.spec.series else None
         )
         upcoming = upcoming_occurrences(series, self._ports.clock.now_ms()) if series else []
-        return {occurrence.starts[:7] for occurrence in upcoming}
+        return {occurrence.starts[:7] for occurrence in upcoming if not occurrence.undated}
 
     async def find_replacement(self, organizer: str, registration: Registration) -> Registration | None:
         """The registration that replaced this one by rebooking."""
@@ -424,11 +424,25 @@ def _may_rebook(
         return True
     if event.status is EventStatus.ENDED:
         return False
+    if _has_moved_since(event, bought_ms(registration)) and not event.spec.has_begun(now_ms):
+        return True
     if by_staff or series.changeable_until is None:
         return by_staff
     return (
         event.spec.schedule_time_ms(now_ms)
         < event.spec.planned_start_ms() - series.changeable_until * 3_600_000
+    )
+
+
+def _has_moved_since(event: Event, since_ms: int) -> bool:
+    """Whether the occurrence is postponed, or has got a new start since this time, even without a mail."""
+    spec = event.spec
+    if spec.postponed_ms or (
+        spec.series and spec.series.moved_from and event.moves.rescheduled_ms > since_ms
+    ):
+        return True
+    return any(
+        change.at_ms > since_ms and change.starts_local != spec.starts_local for change in event.changes
     )
 
 

@@ -209,8 +209,8 @@ class Replacements:
 
         Suppose that refunds end a week before the start. Somebody who moves tomorrow's ticket to next month
         must not regain the refund, so the deadlines stay anchored to tomorrow. No anchor is needed if no
-        refund has expired. In a course (a series sold only as a whole), the anchor is always the first
-        occurrence.
+        refund has expired, and an abandoned start is none. In a course (a series sold only as a whole), the
+        anchor is always the first occurrence.
         """
         if registration.payment is UNSET or event.spec.series is None or due_again_minor(event, registration):
             return None
@@ -220,7 +220,7 @@ class Replacements:
         if series is not None and series.only_together:
             return anchor_ms
         is_paid = statement_of(event, registration).paid_minor or registration.has_paid_elsewhere()
-        if not is_paid or event.status is EventStatus.CANCELLED:
+        if not is_paid or event.status is EventStatus.CANCELLED or not event.spec.has_date():
             return None
         percent = cancellation_refund_percent(event.spec, registration, self._ports.clock.now_ms())
         return None if percent in (None, _FULL_REFUND_PERCENT) else anchor_ms

@@ -144,7 +144,6 @@ def _event_settings(base: Foundation, features: Features) -> list[object]:
         base.event_cache,
         base.submitter,
         base.stores.series,
-        features.series.generator,
         features.invitations.removal,
         features.door_access,
     )

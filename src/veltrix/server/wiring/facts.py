@@ -22,12 +22,14 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
         if seq > 1:  # a new partition has nothing to repair
             await features.repairs.vat.runner.schedule(version)
             await features.repairs.postponements.runner.schedule(version)
+            await features.repairs.series.schedule(version)
         await payments.check_failures()
         await features.bank_refunds.files.schedule_unreserved_files()
 
     return [
         payments.refunds,
         payments.lost_checkouts,
+        features.series.follower.reaction,
         features.passes.visits.reaction,
         features.wallet_updates.reaction,
         features.invitations.reviews.reaction,

@@ -74,11 +74,10 @@ from veltrix.series.bookings.email_sync import EmailSync
 from veltrix.series.bookings.mails import BookingMails
 from veltrix.series.bookings.operations import BookingOperations
 from veltrix.series.bookings.related import RelatedRegistrations
+from veltrix.series.date_follower import DateFollower
 from veltrix.series.occurrence_generator import LowBookingAlerts, OccurrenceGenerator
-from veltrix.series.passes.operations import PassOperations
 from veltrix.series.passes.sales import PassSaleOperations
 from veltrix.series.passes.sync import PassSaleSync
-from veltrix.series.passes.visits import PassVisits
 from veltrix.series.rebooking.copying import RegistrationCopier
 from veltrix.series.rebooking.job import RebookingJob
 from veltrix.series.rebooking.offers import Rebookings
@@ -93,6 +92,7 @@ from veltrix.server.wiring.console import Console
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.server.wiring.invitations import InvitationParts
 from veltrix.server.wiring.messages import message_sender, news_consents
+from veltrix.server.wiring.passes import PassParts
 from veltrix.server.wiring.repairs import RepairParts
 from veltrix.server.wiring.tasks import TaskParts
 from veltrix.site.tickets.resend_tickets import queue_ticket_resend
@@ -263,7 +263,9 @@ class SeriesParts:
             runner,
             store,
             jobs.requests,
+            base.system_commands,
         )
+        self.follower = DateFollower(base.stores.reactions, store, self.pass_sync)
         self.generator = OccurrenceGenerator(
             base.ports,
             base.stores.brandings,
@@ -300,33 +302,6 @@ class SeriesParts:
             jobs.requests,
             self.pass_sync,
             base.submitter.gateway,
-        )
-
-
-class PassParts:
-    """The services that book visits with a pass."""
-
-    def __init__(self, base: Foundation, registrations: RegistrationParts) -> None:
-        self.visits = PassVisits(
-            base.ports.queries,
-            base.ports.vault,
-            base.ports.clock,
-            base.event_cache,
-            base.submitter,
-            base.system_commands,
-            base.stores.visits,
-            registrations.register_without_invoice,
-            base.stores.retries,
-            base.stores.reactions,
-        )
-        self.operations = PassOperations(
-            base.ports.vault,
-            base.ports.clock,
-            base.links,
-            base.ports.queries,
-            base.submitter,
-            registrations.actions,
-            self.visits,
         )
 
 
@@ -518,7 +493,7 @@ class Features:
         self.bank_refunds = BankRefundParts(base, self.mails, self.invoices)
         refund_files = self.bank_refunds.files
         self.series = SeriesParts(base, self.jobs, self.mails, self.invoices, refund_files, alerts, copier)
-        self.passes = PassParts(base, self.registrations)
+        self.passes = PassParts(base, self.registrations.register_without_invoice, self.registrations.actions)
         self.bookings = BookingParts(
             base, self.jobs.runner, self.mails, self.registrations, self.passes, self.seat_availability
         )
@@ -568,7 +543,7 @@ class Features:
         ports = base.ports
         self.messages = message_sender(base, self.jobs.runner)
         self.print_designs = PrintDesigns(ports.documents, ports.clock, ports.entropy, base.signer)
-        return RecordCopier(ports.clock, base.event_cache, self.messages, self.print_designs.copy)
+        return RecordCopier(ports.clock, base.event_cache, self.messages, self.print_designs)
 
     def _build_rescheduling(self, base: Foundation) -> RescheduleOperations:
         return RescheduleOperations(
@@ -578,14 +553,13 @@ class Features:
             base.submitter,
             base.system_commands,
             self.jobs.runner,
-            self.series.generator,
             self.door_access,
             self.wallet_updates.count,
             self.messages,
         )
 
     def _build_tasks(self, base: Foundation) -> TaskParts:
-        self.repairs = RepairParts(base, self.jobs.runner)
+        self.repairs = RepairParts(base, self.jobs.runner, self.series.follower)
         return TaskParts(
             base,
             self.jobs.runner,
@@ -595,7 +569,11 @@ class Features:
             self.mails.inboxes,
             self.console,
             ChangeTaskFinder(
-                base.ports.clock, self.messages.records, self.repairs.codes.repairs, self.repairs.vat
+                base.ports,
+                self.messages.records,
+                self.repairs.codes.repairs,
+                self.repairs.vat,
+                base.stores.series,
             ),
         )
 

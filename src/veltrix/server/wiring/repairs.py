@@ -5,12 +5,16 @@ from __future__ import annotations
 from veltrix.invoices.postponement_repair import PostponementRepair
 from veltrix.invoices.vat_repair import VatRepair
 from veltrix.jobs.runner import JobRunner
+from veltrix.jobs.stalls import WorkKind
+from veltrix.jobs.update_repairs import UpdateRepair
 from veltrix.organizers.code_repairs import CodeRepairs
+from veltrix.records.store import RecordStore
+from veltrix.series.date_follower import DateFollower
 from veltrix.server.wiring.foundation import Foundation
 
 
 class RepairParts:
-    def __init__(self, base: Foundation, jobs: JobRunner) -> None:
+    def __init__(self, base: Foundation, jobs: JobRunner, follower: DateFollower) -> None:
         self.codes = CodeRepairs(
             base.stores.reactions, base.signer, base.event_cache, base.submitter, base.system_commands
         )
@@ -28,6 +32,14 @@ class RepairParts:
             base.signer,
             base.event_cache,
             base.system_commands,
+            base.stores.retries,
+            jobs.create_throttle,
+        )
+        self.series = UpdateRepair(
+            WorkKind.SERIES_REPAIR,
+            RecordStore(base.ports.documents, base.signer, base.ports.entropy, "series_repair", int),
+            follower.follow_history,
+            base.ports,
             base.stores.retries,
             jobs.create_throttle,
         )

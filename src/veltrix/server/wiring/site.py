@@ -118,6 +118,7 @@ def site_handlers(
     # The keys are template variables: `card` is a pass, and `together` a multi-date booking.
     section_loaders: dict[str, SectionLoader] = {
         "card": passes.pass_section,
+        "gift_withdrawal": passes.gift_withdrawal,
         "of_card": passes.pass_link_for_visit,
         "other_dates": rebooking.rebooking_section,
         "money_back": rebooking.refund_section,
@@ -196,7 +197,7 @@ def _event_pages(
         lists,
         events,
         bookings,
-        EmbeddedPages(pages, events),
+        EmbeddedPages(pages, events, lists),
         InvitationPages(pages, features.invitations.answers, events),
         DrawPages(ports.queries, pages, views, registrations.actions, base.settings),
         LegalPages(pages, base.stores.legal_texts),
@@ -397,6 +398,7 @@ def address_pages(base: Foundation, features: Features, pages: Pages) -> list[ob
         base.links,
         _transferred_tickets(base),
         base.orders,
+        base.stores.series.pass_sales,
     )
     return [
         EmailChangeOperations(

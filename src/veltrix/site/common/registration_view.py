@@ -192,7 +192,8 @@ class RegistrationPageView(NamedTuple):
 
 def can_change(registration: Registration, event: Event) -> bool:
     """Whether the registration can still be changed by its link."""
-    over = event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
+    has_ended = event.status is EventStatus.ENDED and not event.spec.sells_passes  # a pass outlasts its sale
+    over = has_ended or event.status is EventStatus.CANCELLED
     return (
         registration.status in ACTIVE
         and not over
@@ -541,7 +542,7 @@ class RegistrationViewBuilder:
             return self._application_status(heading)
         is_past = status is RegistrationStatus.CONFIRMED and event.spec.has_ended(self._now_ms)
         has_ended = is_past or (event.status is EventStatus.ENDED and status in ACTIVE)
-        if has_ended and not self._has_late_slots():
+        if has_ended and not (event.spec.sells_passes or self._has_late_slots()):
             return status, text["status_over"], ""
         if status is RegistrationStatus.HELD:
             lead = "lead_held" if self._may_confirm() else "lead_held_organizer"

@@ -7,24 +7,28 @@ website may frame that private page.
 
 from __future__ import annotations
 
+from veltrix.domain.identifiers import SERIES, is_id
 from veltrix.site.common.pages import Pages
+from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.site.event.event_page import EventPages
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation, html_page
+from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 
 _SEE_OTHER = 303
 
 
 class EmbeddedPages:
-    def __init__(self, pages: Pages, event_pages: EventPages) -> None:
+    def __init__(self, pages: Pages, event_pages: EventPages, lists: PublicEventListPages) -> None:
+        self._lists = lists
         self._pages = pages
         self._event_pages = event_pages
 
     @html_page("GET", "/embed/{event}", "embeddedForm", Audience.EVERYBODY)
     async def form(self, request: HttpRequest) -> HttpResponse:
         """Serve either step of the checkout, without the event's picture and programme."""
-        return await self._event_pages.event(request)
+        return await self._event_or_series(request)
 
     @html_page("POST", "/embed/{event}", "embeddedFormSent", Audience.EVERYBODY)
     async def send(self, request: HttpRequest) -> HttpResponse:
@@ -39,7 +43,16 @@ class EmbeddedPages:
     @html_page("GET", "/embed/{event}/seats", "embeddedSeats", Audience.EVERYBODY)
     async def seats(self, request: HttpRequest) -> HttpResponse:
         """Serve the list of ticket types and free seats. `EventPages` selects this layout by the URL path."""
-        return await self._event_pages.event(request)
+        return await self._event_or_series(request)
+
+    async def _event_or_series(self, request: HttpRequest) -> HttpResponse:
+        """For a series, both frames list the dates."""
+        if not is_id(SERIES, series_id := request.params["event"]):
+            return await self._event_pages.event(request)
+        if not (organizer := await self._lists.series.store.slugs.organizer_of(series_id)):
+            raise Problem("unknown_event")
+        request.embedding_sites = tuple(await self._lists.sites(organizer))
+        return await self._lists.series.page(request, organizer, series_id)
 
     @Operation(
         "GET",

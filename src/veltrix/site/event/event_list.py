@@ -68,7 +68,7 @@ class SeriesListRow(NamedTuple):
     dates: int
     """The number of upcoming occurrences."""
     starts: str
-    """The local start time of the next occurrence."""
+    """The local start time of the next occurrence; empty if all are postponed."""
 
 
 class ListedEvent(NamedTuple):
@@ -203,7 +203,9 @@ class PublicEventListPages:
             starts=series.starts,
             url=series.url,
             title=series.title,
-            when=fmt.when(series.starts, "UTC", short=True),
+            when=fmt.when(series.starts, "UTC", short=True)
+            if series.starts
+            else postponed_text(fmt.language),
             place="",
             note=texts(fmt.language, "pages")["series_dates"].format(count=series.dates),
             picture=branding.picture,
@@ -325,7 +327,9 @@ class PublicEventListPages:
             ]
             if upcoming and record.value.open and record.id not in unlisted:
                 title = Text(**template_title(record.value.template)).best(language)
-                starts = min(occurrence.starts for occurrence in upcoming)
+                starts = min(
+                    (occurrence.starts for occurrence in upcoming if not occurrence.undated), default=""
+                )
                 path = series_path(request.branding.alias or organizer, record.id, record.value.slug)
                 rows.append(SeriesListRow(record.id, path, title, len(upcoming), starts))
         return rows

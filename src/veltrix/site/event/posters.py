@@ -129,7 +129,7 @@ class PosterOperations:
                 {
                     date.fromisoformat(occurrence.starts[:10])
                     for occurrence in upcoming
-                    if not occurrence.cancelled
+                    if not (occurrence.cancelled or occurrence.undated)
                 }
             )
         if file_format == "pdf":

@@ -43,7 +43,7 @@ from veltrix.site.common.event_summary import RemoteTimes, remote_times
 from veltrix.site.common.event_view import EventPageView, event_view
 from veltrix.site.common.month_calendar import month_calendar, requested_month
 from veltrix.site.common.page_cache import RenderedPage
-from veltrix.site.common.pages import Pages
+from veltrix.site.common.pages import Pages, forces_light_theme
 from veltrix.site.common.ticket_types import TicketTypeView, free_by_pool
 from veltrix.site.event.code_checks import CODE_MAX_CHARS
 from veltrix.site.event.page_metadata import EventHead, series_head
@@ -121,15 +121,15 @@ class SeriesPages:
             request,
             render,
             fresh_s=limits.SERIES_PAGE_FRESH_S,
-            sources=(series, request.branding),
-            query=requested_month(request),
+            sources=(series, request.branding, request.embedding_sites),
+            query=f"{requested_month(request)} {forces_light_theme(request)}",
         )
 
     async def _render(
         self, request: HttpRequest, organizer: str, series_id: str, series: Series, code: str
     ) -> RenderedPage:
         now_ms = self._clock.now_ms()
-        upcoming = public_occurrences(series, now_ms)
+        upcoming = [occurrence for occurrence in public_occurrences(series, now_ms) if not occurrence.undated]
         next_events = await self._next_occurrences(upcoming, only_free=not series.only_together)
         # The first of these occurrences supplies the branding, texts and tickets of the page.
         featured = next_events or [await self._last_occurrence(series)]
@@ -157,16 +157,11 @@ class SeriesPages:
             titles_differ=titles_differ(featured, language),
             tickets=page_view.on_sale or [ticket for ticket in page_view.tickets if not ticket.locked][:1],
             head=self._head(request, self._links.file(page_path), featured[:_NEXT_SHOWN_MAX]),
-            # Occurrences may have moved from their planned start (`at`), so describe the actual times.
-            rule=describe_recurrence(
-                shift_recurrence(
-                    series.calendar, ((occurrence.at, occurrence.starts) for occurrence in upcoming)
-                ),
-                language,
-            ),
+            rule=_describe(series, upcoming, language),
             time=common_value([row.time for row in next_rows]),
             venue=common_value([row.venue for row in next_rows]),
             next=short_list or (next_rows[:_NEXT_LISTED_MAX] if next_events else []),
+            postponed=await self._postponed(request, series, course_state),
             is_list=bool(short_list),
             first=next((row for row in next_rows if row.free), None),
             several=len(next_events) > 1,
@@ -176,6 +171,7 @@ class SeriesPages:
             **await self._pass_context(request, series, now_ms),
             **await self._calendar_context(request, series, upcoming, next_events, course_state, now_ms),
             here=page_path,
+            frame_path=request.scope["path"],
             code=code,
             cover=Markup(cover_svg(series_id, request.branding.colour)),  # noqa: S704 - contains no user input
             feed=feed_url,
@@ -194,6 +190,13 @@ class SeriesPages:
             return []
         views = [await self.published(occurrence) for occurrence in upcoming]
         return [self._occurrence_view(request, view, course_state) for view in views if view]
+
+    async def _postponed(
+        self, request: HttpRequest, series: Series, course_state: str
+    ) -> list[OccurrenceView]:
+        """Return the upcoming occurrences that have no place in the calendar."""
+        undated = [date for date in active_occurrences(series, self._clock.now_ms()) if date.undated]
+        return await self._short_list(request, undated[: limits.SERIES_LISTED_DATES_MAX], course_state)
 
     async def _pass_context(self, request: HttpRequest, series: Series, now_ms: int) -> dict[str, Any]:
         """Template variables for the passes on sale."""
@@ -312,7 +315,7 @@ class SeriesPages:
         occurrences = [
             occurrence
             for occurrence in series.dates
-            if occurrence.event and not occurrence.left_out and occurrence.starts >= oldest_day
+            if occurrence.event and not occurrence.left_out and occurrence.is_upcoming_at(oldest_day)
         ]
         past_count = len(occurrences) - len(public_occurrences(series, now_ms))
         # Take up to `SERIES_IN_FEED_MAX` past occurrences, and as many upcoming ones.
@@ -384,7 +387,7 @@ class SeriesPages:
         ]
         if not occurrences or not is_finite(series.calendar, series.zone):
             return False
-        last = await self._load_event(max(occurrences, key=lambda occurrence: occurrence.starts))
+        last = await self._load_event(max(occurrences, key=lambda date: (date.undated, date.starts)))
         return last is not None and last.event.spec.has_ended(self._clock.now_ms())
 
     async def _by_day(
@@ -493,13 +496,19 @@ class SeriesPages:
             *fmt.tile(spec.starts_local, zone),
             fmt.day(spec.starts_local, zone, weekday=True, short=True),
             fmt.hours(spec.starts_local, ends, zone) if ends else fmt.time(spec.starts_local, zone),
-            fmt.when(spec.starts_local, zone, ends, short=True),
+            fmt.when(spec.starts_ms(), zone, ends, short=True),
             note,
             bookable,
             spec.title.best(language),
             venue_name,
             remote_times(spec, fmt),
         )
+
+
+def _describe(series: Series, upcoming: Sequence[Occurrence], language: str) -> str:
+    """Describe the recurrence by the actual times, because occurrences may have moved."""
+    moves = ((occurrence.at, occurrence.starts) for occurrence in upcoming)
+    return describe_recurrence(shift_recurrence(series.calendar, moves), language)
 
 
 def _remaining_if_too_few(sale: EventSpec, series: Series, now_ms: int) -> int | None:

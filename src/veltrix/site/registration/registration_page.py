@@ -83,7 +83,7 @@ _STATUS_AFTER_ACTION: Final = {"withdraw": RegistrationStatus.CANCELLED, "paid":
 _MAILING_ACTIONS: Final = ("register", "paid", "address")
 """The actions after which the page reports a bounce of the ticket mail."""
 _CURRENT_OR_FORMER_HOLDER: Final = Audience.HOLDER | Audience.FORMER_HOLDER
-_FORMER_HOLDER_ACTIONS: Final = ("refund_account", "invoice")
+_FORMER_HOLDER_ACTIONS: Final = ("refund_account", "invoice", "withdraw")
 """The actions that a former holder can still take."""
 # The values of `done` for an online payment that was not made, is in progress, or could not be started.
 _UNPAID_ACTIONS: Final = ("unpaid", "paying", "unopened")
@@ -394,6 +394,7 @@ class RegistrationRenderer:
         return {
             "reader_name": await self._view_loader.name_of_former_holder(access, former),
             "invoices": await self._section_loaders["invoices"](request, access),
+            "gift_withdrawal": await self._section_loaders["gift_withdrawal"](request, access),
             "dialogs": frozenset[str](),
         }
 

@@ -18,6 +18,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.mail_limit import Allowance, MailLimit
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.commands import Withdraw
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.events.times import known_or
@@ -35,7 +36,8 @@ from veltrix.domain.passes import (
     withdrawal_ends_ms,
 )
 from veltrix.domain.slots.timetable import find_slot
-from veltrix.domain.statement import holder_statement, if_withdrawn, refunds_previous_holder
+from veltrix.domain.statement import holder_statement, if_withdrawn, order_statement, refunds_previous_holder
+from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import (
     format_iso_local,
@@ -50,10 +52,11 @@ from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.actions import RegistrationOperations
-from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import Contact, check_contact
 from veltrix.series.occupancy import free_seats_for, places_left
 from veltrix.series.occurrence_generator import active_occurrences, upcoming_occurrences
+from veltrix.series.passes.gifts import holds_pass
 from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION, PassOperations
 from veltrix.series.passes.visits import Visit
 from veltrix.series.records import Series, SeriesStore
@@ -198,8 +201,7 @@ class PassSections:
         begins_ms = self._passes.earliest_start_ms(access, begins_early=begin_early)
         until_ms = valid_until_ms(spec, visit_pass)
         remaining = visits_left(spec, visit_pass) if visit_pass.status is RegistrationStatus.CONFIRMED else 0
-        visits = await self._used_visits(event.organizer, visit_pass)
-        upcoming = [visit for visit in visits if visit.value.starts_ms > now_ms]
+        upcoming, past = await self._upcoming_and_past(event.organizer, visit_pass)
         booked = {visit.value.date for visit in upcoming}
         is_paid = visit_pass.payment_state() is not PaymentState.DUE
         bookable = remaining and is_paid and now_ms < until_ms and not visit_pass.is_test_mode
@@ -220,11 +222,7 @@ class PassSections:
             valid=now_ms < until_ms,
             dates=[_offered_occurrence(offer, type_key, fmt) for offer in shown_offers],
             booked=[await self._booked_visit_view(visit, visit_pass, fmt) for visit in reversed(upcoming)],
-            past=[
-                await self._booked_visit_view(visit, visit_pass, fmt)
-                for visit in visits
-                if visit not in upcoming
-            ],
+            past=[await self._booked_visit_view(visit, visit_pass, fmt) for visit in past],
             begins=fmt.day(begins_ms, zone) if begins_ms and remaining else "",
             withdraw=fmt.day(withdrawal_ends_ms(spec, visit_pass) - 1, zone)
             if _offers_withdrawal(event, visit_pass, now_ms)
@@ -238,10 +236,23 @@ class PassSections:
             ),
         )
 
-    async def _used_visits(self, organizer: str, visit_pass: Registration) -> list[Record[Visit]]:
-        """The holder's visits that count against the pass, the latest start first."""
+    async def gift_withdrawal(self, request: HttpRequest, access: RegistrationAccess) -> str:
+        """Return the last day on which a giver without a pass can withdraw; empty if that is not possible."""
+        if holds_pass(access) or not (gifts := await self._passes.gifts.withdrawable(access)):
+            return ""
+        spec = access.cached_event.event.spec
+        return self._pages.formatter(request).day(withdrawal_ends_ms(spec, gifts[0]) - 1, spec.time_zone)
+
+    async def _upcoming_and_past(
+        self, organizer: str, visit_pass: Registration
+    ) -> tuple[list[Record[Visit]], list[Record[Visit]]]:
+        """Return the holder's visits that count against the pass, the latest start first."""
         visits = await self._passes.visits.holder_visits(organizer, visit_pass)
-        return sorted(visits, key=lambda visit: visit.value.starts_ms, reverse=True)
+        specs = {visit.id: (await self._event_cache.find(visit.value.date)).event.spec for visit in visits}
+        upcoming, past = list[Record[Visit]](), list[Record[Visit]]()
+        for visit in sorted(visits, key=lambda visit: specs[visit.id].planned_start_ms(), reverse=True):
+            (past if specs[visit.id].has_begun(self._clock.now_ms()) else upcoming).append(visit)
+        return upcoming, past
 
     async def _bookable_occurrences(
         self,
@@ -315,7 +326,7 @@ class PassPages:
         self._mailer = mailer
         self._mail_limit = mail_limit
 
-    @html_page("GET", "/r/{link}/withdraw", "withdrawPage", Audience.CONTACT)
+    @html_page("GET", "/r/{link}/withdraw", "withdrawPage", Audience.CONTACT | Audience.FORMER_HOLDER)
     async def withdrawal_form(self, request: HttpRequest) -> HttpResponse:
         """Show the confirmation step of a withdrawal, which asks for a name and an address for the
         confirmation mail."""
@@ -323,7 +334,9 @@ class PassPages:
             request, await self._registrations.resolve_for_page(request)
         )
 
-    @html_page("POST", "/r/{link}/withdraw", "withdrawForm", Audience.CONTACT, "no_card")
+    @html_page(
+        "POST", "/r/{link}/withdraw", "withdrawForm", Audience.CONTACT | Audience.FORMER_HOLDER, "no_card"
+    )
     async def withdraw(self, request: HttpRequest) -> HttpResponse:
         """Withdraw from the purchase, and confirm that by mail."""
         values, access = await self._pages.read_registration_form(request)
@@ -333,12 +346,27 @@ class PassPages:
             if faults := list(check_contact("", contact, self._settings.current.private_domains)):
                 raise invalid_body(*faults)
             identity = self._pages.request(access, "withdraw", values)
-            command = await self._passes.build_withdrawal(access)
-            response = await self._pages.submit_and_redirect(request, access, identity, command, "")
+            has_gifts = await self._passes.gifts.withdrawable(access)
+            await self._passes.gifts.withdraw(access)
+            if access.former_holder is None:
+                command = await self._passes.visits.build_withdrawal(access.cached_event, access.registration)
+                response = await self._pages.submit_and_redirect(request, access, identity, command, "")
+            elif has_gifts:
+                response = self._pages.redirect(request, f"/r/{access.link}", "&done=withdraw")
+            else:
+                return self._pages.redirect(request, f"/r/{access.link}")
         except Problem as problem:
             return await self._render_withdrawal_form(request, access, values, problem)
-        await self._send_withdrawal_confirmation(request, access, contact)
+        # The mail about the cancellation of the caller's own pass confirms the withdrawal too.
+        buyer = await self._buyer(access)
+        if has_gifts or buyer is None or canonical_email(buyer.email) != canonical_email(contact.email):
+            await self._send_withdrawal_confirmation(request, access, contact)
         return response
+
+    async def _buyer(self, access: RegistrationAccess) -> Person | None:
+        encrypted = (access.former_holder or access.registration).box
+        (person,) = await decrypt_payloads(self._vault, access.registration.event, [encrypted])
+        return person
 
     async def _render_withdrawal_form(
         self,
@@ -352,16 +380,19 @@ class PassPages:
         spec = event.spec
         now_ms = self._clock.now_ms()
         language = self._pages.language(request)
-        if not may_withdraw(spec, visit_pass, now_ms):
+        gifts = await self._passes.gifts.withdrawable(access)
+        own = [visit_pass] if holds_pass(access) and may_withdraw(spec, visit_pass, now_ms) else []
+        if not (own or gifts):
             return self._pages.redirect(request, f"/r/{access.link}")
         await self._pages.load_branding(request, event.organizer, event.id)
-        (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
-        person = personal_data.person
+        person = await self._buyer(access)
         defaults = {} if person is None else {"name": person.name, "email": person.email}
         # Simulate the withdrawal to show the refund, and what is kept for visits already made.
-        early_check_ins = await self._passes.visits.checked_in_early(event.organizer, visit_pass)
-        withdrawn_pass = if_withdrawn(event, visit_pass, now_ms, early_check_ins)
-        statement = holder_statement([(event, withdrawn_pass)])
+        withdrawn = []
+        for registration in own + gifts:
+            command = await self._passes.visits.build_withdrawal(access.cached_event, registration)
+            withdrawn.append((event, if_withdrawn(event, registration, now_ms, command)))
+        statement = order_statement(access.order, withdrawn) if gifts else holder_statement(withdrawn)
         fmt = self._pages.formatter(request)
         return self._pages.render_form(
             request,
@@ -372,23 +403,17 @@ class PassPages:
             link=access.link,
             refund=fmt.money(statement.refundable_minor, statement.currency) if statement.paid_minor else "",
             kept=fmt.money(statement.fee_minor, statement.currency) if statement.fee_minor else "",
-            refunds_others=refunds_previous_holder(event, withdrawn_pass),
+            refunds_others=own and refunds_previous_holder(*withdrawn[0]),
+            has_gifts=bool(gifts),
             key=(values or {}).get("key") or self._pages.new_idempotency_key(),
         )
 
     async def _send_withdrawal_confirmation(
         self, request: HttpRequest, access: RegistrationAccess, contact: Contact
     ) -> None:
-        """Mail the confirmation of a withdrawal, with its time, if the form gave an address other than the
-        contact's."""
+        """Mail the confirmation of a withdrawal, with its time."""
         event = access.cached_event.event
         language = self._pages.language(request)
-        (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
-        is_contact_address = personal_data.person is not None and canonical_email(
-            personal_data.person.email
-        ) == canonical_email(contact.email)
-        if is_contact_address:  # the cancellation mail confirms it
-            return
         received_at = format_iso_local(self._clock.now_ms(), event.spec.time_zone)[:16]
         mail = PassWithdrawalMail(
             language,
@@ -412,7 +437,7 @@ def _offered_occurrence(view: EventView, type_key: str, fmt: Formatter) -> Booka
 def _offers_withdrawal(event: Event, visit_pass: Registration, now_ms: int) -> bool:
     """Whether to show the withdrawal button. The recipient of a present would only refund the giver."""
     return may_withdraw(event.spec, visit_pass, now_ms) and not refunds_previous_holder(
-        event, if_withdrawn(event, visit_pass, now_ms, ())
+        event, if_withdrawn(event, visit_pass, now_ms, Withdraw(visit_pass.id))
     )
 
 

@@ -30,6 +30,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.schemas.personal_data import decrypt_payloads
+from veltrix.series.passes.records import PassSaleStore
 from veltrix.site.common.transferred_tickets import OrderPart, TransferredTickets, current_events
 from veltrix.web.links import Links
 
@@ -70,7 +71,9 @@ class TicketFinder:
         link_builder: Links,
         transferred: TransferredTickets,
         orders: OrderRows,
+        pass_sales: PassSaleStore,
     ) -> None:
+        self._pass_sales = pass_sales
         self._orders = orders
         self._queries = queries
         self._vault = vault
@@ -191,14 +194,15 @@ class TicketFinder:
         return self._current_events[organizer]
 
     async def _load_current_events(self, organizer: str) -> list[_CurrentEvent]:
-        """Return the events that are recent, upcoming or postponed, and those that still owe money."""
+        """Return the events that are recent, upcoming or postponed, still owe money, or have valid passes."""
         recent = EventQuery(
             organizer, PUBLISHED, ends_after_ms=self._clock.now_ms() - limits.MY_TICKETS_KEPT_MS
         )
         events = [view.event async for view in find_events(self._queries, recent)]
         unsettled, _ = await self._orders.events_needing_attention(organizer)
+        sales = [sale.id for sale in await self._pass_sales.list_current(organizer)]
         older = EventQuery(
-            organizer, PUBLISHED, EventOrder.ID, ids={*unsettled} - {event.id for event in events}
+            organizer, PUBLISHED, EventOrder.ID, ids={*unsettled, *sales} - {event.id for event in events}
         )
         events += [view.event async for view in find_events(self._queries, older)]
         keys = await self._vault.keys([event.hash_key for event in events]) if events else {}

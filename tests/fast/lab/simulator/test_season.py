@@ -7,7 +7,7 @@ from tests.support.season import ticket_steps
 from tests.support.season.law import Work
 from tests.support.season.mutants import COURSE, MUTANTS
 from tests.support.season.play import play
-from tests.support.season.programme import EVENT_HOUR, SHORT_SEASON, Entry, publish
+from tests.support.season.programme import EVENT_HOUR, SHORT_SEASON, Entry, publish, studio
 from tests.support.season.timekeeper import DAY_S, time_of
 
 pytestmark = pytest.mark.extended
@@ -21,6 +21,12 @@ def test_a_short_season_does_every_kind_of_work_under_faults_and_keeps_all_laws(
     assert all(figures.done for figures in report.figures.values()), str(report)
     assert report.figures[Work.REFUND].explained
     assert 0 < report.journeys_with_error < report.journeys
+
+
+def test_a_studio_sells_its_passes_again_after_the_summer_break():
+    report = play(1, [Entry("school", studio, 0, 7)])
+    assert not report.violations, str(report)
+    assert (report.steps["begin_term"], report.steps["buy_pass"]) == (1, 4)
 
 
 def test_a_seed_repeats_its_history():

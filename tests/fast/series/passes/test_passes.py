@@ -18,6 +18,7 @@ from tests.support.invoices.business import SELLER, request_invoice, text_of_pdf
 from tests.support.payments.shop import eventually, start_online_payment
 from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import EVENT, new_idempotency_key, notices_of, order_body, running_platform
+from tests.support.rescheduling import settle
 from tests.support.series.passes import AT_DOOR, OFFER, book, buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.series import create_weekly_series, wait_for_series
 from tests.support.series.series import fetch_dates as dates_of
@@ -480,6 +481,7 @@ async def change_later_dates(platform, series, **change):
 
 async def sale_of(platform, series):
     """Wait for pending series updates and return the event that sells the passes."""
+    await settle()
     await wait_for_series(platform, series)
     sale = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
     return (await platform.organizer.get(f"/v1/events/{sale}")).json()

@@ -7,11 +7,11 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.platform import new_idempotency_key, order_body, running_platform
-from tests.support.rescheduling import event_with_mail, mails_after
+from tests.support.rescheduling import event_with_mail, mail_text, mails_after, settle
 from tests.support.series.date_changes import fetch_registration
 from tests.support.series.passes import AT_DOOR, OFFER, book, buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.priced_series import accepted, priced_series, ticket_type
-from tests.support.series.series import create_weekly_series
+from tests.support.series.series import create_weekly_series, fetch_dates
 from tests.support.site.order_page import main_text
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
@@ -108,3 +108,67 @@ async def test_the_recipient_is_not_offered_a_withdrawal_that_refunds_the_giver(
         )
         page = (await platform.public.get(received.headers["location"])).text
         assert "Your gift voucher" in page and "/withdraw" not in page
+
+
+async def give_away(platform, link, name):
+    """Give a voucher to a person, and return that person's link."""
+    (ticket,) = (await fetch_registration(platform, link))["seats"]
+    offer = accepted(await post_as_holder(platform, link, "offers", seat=ticket["number"]))["offer"]
+    received = await submit(platform, f"/o/{offer}", **order_body(name)["contact"])
+    return re.search(r"/r/([\w-]+)", received.headers["location"])[1]
+
+
+@pytest.mark.parametrize("way", ["api", "page", "order link"])
+async def test_the_giver_withdraws_and_the_holder_is_told(way):
+    async with event_with_mail() as organizer:
+        platform = organizer.platform
+        _, sale = await create_pass_sale(platform, offer=OFFER | {"visits": 1})
+        link = await buy_pass(platform, sale)
+        if way == "order link":
+            order = await fetch_registration(platform, link)
+            accepted(await post_as_holder(platform, link, "transfer", contact=order_body("Bo")["contact"]))
+            assert not (await post_as_holder(platform, link, "withdraw")).is_success
+            link = platform.signer.order_link(order["id"], 1)
+        else:
+            await give_away(platform, link, "Bo")
+        await settle()
+        assert "/withdraw" in (await platform.public.get(f"/r/{link}")).text
+        form = (await platform.public.get(f"/r/{link}/withdraw")).text
+        assert "its holder is told. You get €30 back" in main_text(form)
+
+        for _ in range(2):
+            response = await (
+                post_as_holder(platform, link, "withdraw")
+                if way == "api"
+                else submit(platform, f"/r/{link}/withdraw", **order_body("Ada")["contact"])
+            )
+            assert not response.is_error
+            assert "bo@example.org" not in form + response.text
+        await settle()
+
+        mails = [(mail.recipient, mail_text(mail)) for mail in organizer.mailbox.sent.values()]
+        ((holder, news),) = (mail for mail in mails if "has withdrawn from the purchase" in mail[1])
+        assert holder == "bo@example.org" and "€" not in news
+        receipts = [to for to, text in mails if "Your withdrawal from the contract" in text]
+        assert receipts == ["ada@example.org"] * (way != "api")
+        summary = accepted(await platform.organizer.get(f"/v1/events/{sale}/summary"))
+        assert (summary["payments"]["refund_minor"], summary["payments"]["undecided_minor"]) == (3000, 0)
+        assert "/withdraw" not in (await platform.public.get(f"/r/{link}")).text
+
+
+@pytest.mark.parametrize("obstacle", ["booked", "late", "not the buyer"])
+async def test_a_gift_stays_with_its_holder(obstacle):
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform, offer=OFFER | {"visits": 1})
+        giver = await buy_pass(platform, sale)
+        holder = await give_away(platform, giver, "Bo")
+        if obstacle == "booked":
+            accepted(await book(platform, holder, (await fetch_dates(platform, series))[0]["event"]))
+        elif obstacle == "late":
+            wall_clock.move_to("2027-02-01T12:00")
+        else:
+            giver, holder = holder, await give_away(platform, holder, "Cy")
+        assert "/withdraw" not in (await platform.public.get(f"/r/{giver}")).text
+        response = await post_as_holder(platform, giver, "withdraw")
+        assert ("organizer_must_change" in response.text) == (obstacle != "not the buyer")
+        assert (await fetch_registration(platform, holder))["status"] == "confirmed"

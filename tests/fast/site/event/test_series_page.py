@@ -14,6 +14,7 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.platform import order_body, running_platform
+from tests.support.rescheduling import settle
 from tests.support.series.priced_dates import TIMES
 from tests.support.series.series import create_weekly_series, fetch_dates
 
@@ -82,6 +83,7 @@ async def test_a_postponed_date_is_offered_until_it_begins():
         occurrences = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
         times = {"starts_at": "2031-04-03T19:00", "ends_at": "2031-04-03T21:00"}
         assert (await platform.organizer.patch(f"/v1/events/{occurrences[1]}", json=times)).is_success
+        await settle()
         wall_clock.move_to("2031-03-27T12:00")
         page = (await platform.public.get(f"/e/acme/{series}")).text
         assert re.findall(r'href="/e/(evt_\w+)', page) == [occurrences[2], occurrences[1], occurrences[2]], (
