@@ -711,6 +711,8 @@ SPREADSHEET_CELL_MAX_CHARS: Final = 32_767  # as Excel has it
 SPREADSHEET_HEADER_ROWS_MAX: Final = 30  # the column names are searched in these rows
 
 # -- badges, lists and tickets as PDF -------------------------------------------------------------
+PRINTED_ANSWERS_MAX: Final = 5
+"""The columns with answers that fit on a printed list."""
 PRINTED_MAX: Final = 100_000  # badges, or people on a list
 BADGES_PER_BATCH: Final = 500  # badges typeset at once; longer files are sent in parts
 ATTENDEES_PER_BATCH: Final = 2_500  # people on an attendance list who are typeset at once

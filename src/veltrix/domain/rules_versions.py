@@ -104,6 +104,7 @@ class Since:
     COMPARED_DATA: Final = 14  # a change of personal data says whether the person would notice it
     NOTE_CHANGES: Final = 14
     STORED_VAT: Final = 15  # no process loses an event's VAT history
+    LIST_COLUMNS: Final = 15  # a printed list can have several answers
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
@@ -155,7 +156,14 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     Move: {"slot": 12, "together": 12, "whole_category": 15},
     ProgrammeItem: {"slots": 12, "next_date": 13},
     SlotRow: {"numbering": 13, "offsets": 14, "exclusive": 14, "min_people": 14, "surplus": 15},
-    ChangeEvent: {"note": 12, "silent": 12, "rescheduling": 13, "keep_sold_vat": 14, "slot_note": 15},
+    ChangeEvent: {
+        "note": 12,
+        "silent": 12,
+        "rescheduling": 13,
+        "keep_sold_vat": 14,
+        "slot_note": 15,
+        "unordered_before_seq": 15,
+    },
     Draw: {"proves_winners": 12, "publishes_removals": 13},
     EventSpec: {name: setting.since for name, setting in SETTINGS.items() if setting.since > BASE_RULES}
     | {"quantity_discounts": 12, "hall": 12, "postponed_ms": 14, "refund_cutoffs": 14, "abandoned": 15},

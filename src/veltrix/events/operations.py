@@ -10,10 +10,11 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import EventRecords, HelperLinks, SeriesReader
@@ -34,14 +35,15 @@ from veltrix.domain.commands import (
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, SeriesMembership
 from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
 from veltrix.domain.money.refund_offers import with_requested_offer
+from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rescheduling import has_just_ended, with_slots_shifted
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.slots.spanning import extended_to_last_slot, with_stable_slot_numbers
+from veltrix.domain.validation.changes import check_change, newly_limited_types
 from veltrix.domain.validation.event import (
     check_booked_slots,
-    check_change,
     check_entered_draw,
     check_sold_days,
     check_spec,
@@ -424,9 +426,11 @@ class EventOperations:
             refund_cutoffs=event.spec.refund_cutoffs,
         )
         published = event.status is not EventStatus.DRAFT
-        if published and not faults and "full_refund_until" not in patch:
+        unordered, before_seq = await self._unordered_types(view, spec) if published else ([], UNSET)
+        check = partial(check_change, event.spec, published=published, unordered=unordered)
+        if published and not faults and "full_refund_until" not in patch and not check(spec):
             spec = await self._with_full_refund(view, spec)
-        faults += faults_in_body(check_change(event.spec, spec, published=published), merged_body)
+        faults += faults_in_body(check(spec), merged_body)
         if (sold_day_faults := check_sold_days(event.spec, spec)) and await self._has_registrations(event):
             faults += faults_in_body(sold_day_faults, merged_body)
         if event.draw is not None or view.counters.has_entries:
@@ -451,7 +455,19 @@ class EventOperations:
             note if "change_note" in patch else UNSET,
             silent=merged_body.notify is False or UNSET,
             keep_sold_vat=merged_body.keep_sold_vat or UNSET,
+            unordered_before_seq=before_seq,
         )
+
+    async def _unordered_types(self, view: EventView, spec: EventSpec) -> tuple[list[str], int | UnsetType]:
+        """Return the ticket types with new pools and no orders, and the fact before which that holds.
+
+        The rules do not load all orders, so they check only that nothing has happened since.
+        """
+        limited = newly_limited_types(view.event, spec)
+        if not limited or (head := await self._queries.head(view.partition)) is None:
+            return [], UNSET
+        orders = Filter(view.event.id, ACTIVE, category=",".join(limited))
+        return [] if await self._queries.registrations(orders, after=-1, limit=1) else limited, head.next_seq
 
     @_status_operation("open", "Open or reopen registration", Refusal.EVENT_POSTPONED)
     async def open(self, request: HttpRequest) -> JsonResponse[EventOut]:
@@ -590,7 +606,7 @@ class EventOperations:
     async def _with_full_refund(self, view: EventView, spec: EventSpec) -> EventSpec:
         """Add a period for full refunds if a paid event that has registrations changes its start or venue."""
         old_spec = view.event.spec
-        if spec.payment is None or check_change(old_spec, spec, published=True):
+        if spec.payment is None:
             return spec
         is_unchanged = spec.planned_start_ms() == old_spec.planned_start_ms() and spec.venue == old_spec.venue
         if is_unchanged or not await self._has_registrations(view.event):

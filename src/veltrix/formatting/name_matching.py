@@ -29,7 +29,11 @@ _MARKS: Final = re.compile(
 )
 """Accents, once they are separate characters."""
 _GAPS: Final = re.compile(r"(?:[-\u2010-\u2015\u2212,;()\s]|\.(?=\s|$))+")
-_NAME_SUFFIXES: Final = frozenset({"jr", "sr", "ii", "iii", "phd", "ph.d", "md", "msc", "bsc", "mba"})
+_NAME_SUFFIXES: Final = re.compile(
+    r"(?:[\s,]+(?:(?i:jr|sr|ii|iii|ph\.?d|dphil|m\.?d|[mb]\.?sc|mba|ll\.?[mb]|esq|mph|cpa|dds|[mb]\.a)"
+    r"|[MB]\.?Eng|Dr|Prof)\.?)+$"
+)
+_REMARKS: Final = re.compile(r"\([^()]*\)|\[[^][]*\]|\s[-\u2013\u2014|]\s.*")
 _SOUNDS: Final = tuple(
     (re.compile(spelling), sound)
     for spelling, sound in (
@@ -93,12 +97,16 @@ def fold_with_umlauts(text: str) -> str:
 
 
 def last_name_sort_key(name: str) -> tuple[str, str]:
-    """A key that sorts people by their last name: `Ludwig van Beethoven` and `Wolf, Sarah` under b and w."""
-    last_name, comma, _ = name.partition(",")
-    words = name.split()
-    if not comma and words:
-        while len(words) > 1 and words[-1].rstrip(".").lower() in _NAME_SUFFIXES:
-            words.pop()
+    """A key that sorts people by their last name: `Ludwig van Beethoven` and `Wolf, Sarah` under b and w.
+
+    Degrees and remarks do not count, as in `Wendy Carter, PhD` and `Tom Weiss (band)`.
+    """
+    name = _NAME_SUFFIXES.sub("", _REMARKS.sub(" ", name).strip()) or name
+    last_name, comma, rest = name.partition(",")
+    words = last_name.split()
+    # Capitals after a full name are a degree too, as in `Ann Lee, RN`. Initials have dots.
+    has_degree = len(words) > 1 and rest.isupper() and "." not in rest and not last_name.isupper()
+    if words and (not comma or has_degree):
         # Skip the given names, and then lower-case particles such as "van".
         start = 1
         last_index = len(words) - 1

@@ -61,11 +61,14 @@ class CashLine:
     amount_minor: int
     orders: list[str]
     registrations: set[str]
+    paid_tickets: set[tuple[str, int]]
+    """The event and number of each ticket that the money went to."""
 
     def absorb(self, share: CashLine) -> None:
         self.amount_minor += share.amount_minor
         self.orders += [order for order in share.orders if order not in self.orders]
         self.registrations |= share.registrations
+        self.paid_tickets |= share.paid_tickets
 
 
 def cash_lines(entries: Iterable[tuple[CashEntry, CashDetails]]) -> list[CashLine]:
@@ -74,7 +77,8 @@ def cash_lines(entries: Iterable[tuple[CashEntry, CashDetails]]) -> list[CashLin
     payments: dict[str, CashLine] = {}
     for (row, entry, _), details in sorted(entries, key=lambda pair: _sort_key(pair[0].row)):
         amount_minor = CASH_SIGNS[entry.kind] * entry.amount_minor
-        share = CashLine(row, entry, details, amount_minor, [entry.order], {row.registration})
+        paid = {(row.event, entry.to_seat)} if entry.kind is EntryKind.PAYMENT else set()
+        share = CashLine(row, entry, details, amount_minor, [entry.order], {row.registration}, paid)
         # A reversal joins the line of the payment that it undoes. Any other share joins the line with the
         # same kind, id and day, or starts that line.
         line = payments.get(entry.payment) if entry.kind is EntryKind.REVERSAL else None

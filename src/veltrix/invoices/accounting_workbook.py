@@ -217,7 +217,7 @@ def _cash_row(report: MonthlyReport, line: CashLine, language: str) -> list[Any]
         line.entry.day,
         report.title(line.row.event, language),
         line.details.payer or labels["erased_person"],
-        ", ".join(report.invoice_names(line.orders)),
+        ", ".join(report.invoice_names(line.orders, line.paid_tickets)),
         kinds[line.entry.kind]
         if line.entry.kind in CHARGEBACK_KINDS
         else labels["sources"][line.entry.source],

@@ -231,6 +231,21 @@ class Bill:
             if not line.kept
         )
 
+    def has_current_titles(self) -> bool:
+        """Whether the open invoices name the event and its ticket types as a new invoice would."""
+        if self.invoice is None:
+            return False
+        language = self.invoice.language
+        own, others = self._compute_charges(language, by_old_rules=not self.has_journal)
+        charged, invoiced = (
+            {line.title for line in lines if line.price_minor}
+            for lines in (own.plus(others).lines, self.invoiced_lines)
+        )
+        title = self.cached_event.event.spec.title
+        return charged <= invoiced and all(
+            invoice.title == title.best(invoice.language) for invoice in self.open_invoices
+        )
+
     def command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
         """Build the command that cancels the open invoice and invoices the current charges.
 

@@ -13,7 +13,8 @@ invoice. The caller may have come through any of the three: a buyer with the sec
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterator
-from typing import NamedTuple
+from operator import attrgetter
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec import UNSET
@@ -76,6 +77,7 @@ from veltrix.schemas.vat_ids import parse_national_number, parse_vat_id
 from veltrix.texts import STANDARD_LANGUAGES
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 
+_seller_texts: Final = attrgetter("seller", "note", "exempt")
 Submit = Callable[[RegistrationAccess, IssueInvoice], Awaitable[object]]
 """Sends the command to the billing registration. Raises `Problem` if it is refused."""
 
@@ -485,14 +487,28 @@ def _validate_buyer(bill: Bill, buyer: Buyer, details: InvoiceDetails, language:
 def _repeats_open_invoice(
     bill: Bill, previous_texts: InvoiceTexts, texts: InvoiceTexts, *, by_organizer: bool
 ) -> bool:
-    """Whether a new invoice would repeat the open one. Only the organizer corrects seller and tax rates."""
+    """Whether a new invoice would repeat the open one.
+
+    Only the organizer corrects seller and tax rates, and names or titles once the buyer has had too many
+    invoices.
+    """
     if previous_texts.buyer != texts.buyer or not bill.has_current_service_dates() or bill.is_outdated():
+        return False
+    may_correct_texts = by_organizer or len(bill.documents) < limits.INVOICES_BY_BUYER_MAX
+    # An invoice from the checkout names the attendees of several dates only at the first.
+    printed, tickets = previous_texts.names, {number for line in bill.invoiced_lines for number in line.seats}
+    has_current_names = all(
+        name == printed[number] if number in printed else name in printed.values()
+        for number, name in texts.names.items()
+        if number in tickets
+    )
+    if may_correct_texts and not (has_current_names and bill.has_current_titles()):
         return False
     invoiced, charged = (
         {(line.category, line.price_minor, line.tax_bp) for line in lines if line.price_minor}
         for lines in (bill.invoiced_lines, bill.lines)
     )
-    return not by_organizer or (previous_texts.seller == texts.seller and invoiced == charged)
+    return not by_organizer or (_seller_texts(previous_texts) == _seller_texts(texts) and invoiced == charged)
 
 
 def _account(spec: EventSpec, reference: str = "") -> InvoiceBankAccount | None:

@@ -12,7 +12,7 @@ sale of -€119, so that her VAT is not counted twice.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import NamedTuple
@@ -31,7 +31,7 @@ from veltrix.domain.accounts.journal import (
 )
 from veltrix.domain.events.event import Event, Text
 from veltrix.domain.money.invoicing import rate_sums, tax_in
-from veltrix.domain.orders.registration import Invoice
+from veltrix.domain.orders.registration import INVOICE_DATE_OFFSET, Invoice
 from veltrix.invoices.accounting_payments import REFUND_KINDS, CashEntry, FactPosition
 from veltrix.invoices.content import InvoiceTexts, gift_minor, lacks_address, owed_minor
 from veltrix.invoices.uninvoiced_sales import Sale, SalesAccumulator
@@ -52,6 +52,15 @@ class ReportDocument(NamedTuple):
     @property
     def key(self) -> tuple[str, int]:
         return self.event.id, self.invoice.number
+
+    @property
+    def tickets(self) -> set[tuple[str, int]]:
+        """The event and number of each invoiced ticket."""
+        return {
+            (line.event or self.event.id, number % INVOICE_DATE_OFFSET)
+            for line in self.invoice.lines
+            for number in line.seats
+        }
 
     def signed(self, amount_minor: int) -> int:
         """Return the amount, negated if this document is a credit note."""
@@ -102,6 +111,13 @@ class _InvoicedOrder:
 
     def invoices(self) -> list[ReportDocument]:
         return [document for document in self.documents if not document.invoice.cancels]
+
+    def invoices_for(self, tickets: Collection[tuple[str, int]]) -> list[ReportDocument]:
+        """Return the invoices. Of separate ones, return those with any of these tickets, if there are any."""
+        invoices = self.invoices()
+        if not any(document.invoice.separate for document in invoices):
+            return invoices
+        return [document for document in invoices if not document.tickets.isdisjoint(tickets)] or invoices
 
     def valid_invoices(self) -> list[ReportDocument]:
         """Return the invoices that no credit note cancels completely."""
@@ -323,10 +339,18 @@ class MonthlyReport:
     def title(self, event: str, language: str) -> str:
         return self._titles[event].best(language)
 
-    def invoice_names(self, order_ids: Iterable[str]) -> list[str]:
+    def invoice_names(
+        self, order_ids: Iterable[str], paid_tickets: Collection[tuple[str, int]] = ()
+    ) -> list[str]:
         """Return the numbers of the invoices that the orders had at the end of the month."""
+        closing = self._closed_months.closings.get(self.month)
+        tickets = paid_tickets if closing is None or closing.names_paid_invoices else ()
         orders = filter(None, map(self._find_invoiced_order, order_ids))
-        return list(dict.fromkeys(document.invoice.name for order in orders for document in order.invoices()))
+        return list(
+            dict.fromkeys(
+                document.invoice.name for order in orders for document in order.invoices_for(tickets)
+            )
+        )
 
     def sums(self) -> Counter[tuple[str, str]]:
         """Return the totals by currency and kind; `cancellations` and `refunds` are negative.
@@ -400,6 +424,7 @@ class MonthlyReport:
             closed_ms,
             statements,
             is_itemized=True,
+            names_paid_invoices=True,
         )
 
 

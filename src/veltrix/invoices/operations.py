@@ -179,8 +179,11 @@ class InvoiceOperations:
         self, request: HttpRequest, body: InvoiceIn, access: RegistrationAccess
     ) -> InvoiceList:
 
+        request.is_dry_run = True  # the audit log omits a request that repeats the open invoice
+
         async def submit(billing: RegistrationAccess, command: IssueInvoice) -> None:
             """Send the command to the registration that stores the order's invoices (`billing`)."""
+            request.is_dry_run = False
             # A retry is recognized by a hash of its body. Omit an empty `order`, so that the hash is the same
             # as in releases without that field.
             fingerprinted_body = body if body.order else {"buyer": body.buyer}

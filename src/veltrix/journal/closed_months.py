@@ -46,6 +46,8 @@ class Closing(msgspec.Struct, frozen=True):
 
     It is false for months closed by release 0.9.0 or earlier, so it also selects those releases' rules.
     """
+    names_paid_invoices: bool = False
+    """Whether a payment names only those of an order's separate invoices that it paid. False up to 1.1.0."""
 
 
 class ClosedMonths:

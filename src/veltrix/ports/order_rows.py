@@ -121,6 +121,8 @@ class StoredText(msgspec.Struct, array_like=True):
     """The text without personal data."""
     parts: list[tuple[str, bytes]]
     """Each person's key id and encrypted words. The bytes are empty if the key was missing."""
+    has_marks: bool = False
+    """Whether the words have the marks of answers and invoices, which release 1.1.0 did not write."""
 
 
 class TextRow(msgspec.Struct):

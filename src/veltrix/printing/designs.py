@@ -7,12 +7,14 @@ from collections.abc import Iterator
 from typing import Annotated, Final
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
+from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.colours import is_colour
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import Event
+from veltrix.domain.events.event import Event, Form, Question
+from veltrix.domain.rules_versions import Since
 from veltrix.formatting.codes import parse_colour
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
@@ -60,10 +62,16 @@ class CertificateDesign(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class ListDesign(msgspec.Struct, forbid_unknown_fields=True):
-    """A list of people: with the answers to a `question`, and with room to sign."""
+    """A list of people: with the answers to a `question` and to `more_questions`, and with room to sign."""
 
     question: _Key = ""
     signature: bool = False
+    more_questions: Annotated[list[_Key], Meta(max_length=limits.PRINTED_ANSWERS_MAX - 1)] | UnsetType = UNSET
+
+    def questions(self, form: Form) -> list[Question]:
+        """Return the questions to print. An organizer's default design may name those of other events."""
+        by_key = {question.key: question for question in form.questions}
+        return [by_key[key] for key in (self.question, *(self.more_questions or ())) if key in by_key]
 
 
 class PrintDesign(msgspec.Struct, forbid_unknown_fields=True):
@@ -88,7 +96,9 @@ class PrintDesigns:
         clock: Clock,
         entropy: Entropy,
         signer: Signer,
+        gateway: CommandGateway,
     ) -> None:
+        self._gateway = gateway
         self._clock = clock
         self._records = RecordStore(documents, signer, entropy, "print-design", PrintDesign)
 
@@ -115,6 +125,7 @@ class PrintDesigns:
         scope=Scope.WRITE,
         example=_EXAMPLE,
         returns="The design",
+        problems=("upgrade_in_progress",),
     )
     async def save(self, request: HttpRequest, body: PrintDesign) -> PrintDesign:
         return await self._save(request, "", body)
@@ -143,7 +154,7 @@ class PrintDesigns:
         scope=Scope.WRITE,
         example=_EXAMPLE,
         returns="The design",
-        problems=("unknown_event",),
+        problems=("unknown_event", "upgrade_in_progress"),
     )
     async def save_event(
         self, request: HttpRequest, event: Event, _query: Query, body: PrintDesign
@@ -168,6 +179,8 @@ class PrintDesigns:
 
     async def _save(self, request: HttpRequest, event: str, design: PrintDesign) -> PrintDesign:
         validate_design(design)
+        if design.lists.more_questions is not UNSET:
+            await self._gateway.require_rules(0, Since.LIST_COLUMNS)
         organizer = request.organizer_key.organizer
         record_id = event or _DEFAULT_RECORD_ID
         existing = await self._records.get(organizer, record_id)

@@ -68,15 +68,15 @@ class PrintLayouts:
     def lists(self, event: Event, design: ListDesign, paper: str, language: str) -> dict[str, Any]:
         spec = event.spec
         translations = texts(language, "console")["attendance"]
-        question = next(
-            (candidate for candidate in spec.form.questions if candidate.key == design.question), None
-        )
         return {
             "title": sanitize_multiline(spec.title.best(language)),
             "language": language,
             "paper": paper,
             "heads": [translations["name"], translations["ticket"], translations["addons"]],
-            "question": sanitize_multiline(question.label.best(language)) if question else None,
+            "questions": [
+                sanitize_multiline(question.label.best(language)) for question in design.questions(spec.form)
+            ],
+            "unpaid": translations["unpaid"],
             "signature": translations["signature"] if design.signature else None,
             "when": format_event_span(spec, language),
         }

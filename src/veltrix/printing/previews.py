@@ -102,7 +102,7 @@ class PrintPreviewOperations:
 
     async def _lists(self, cached_event: CachedEvent, design: PrintDesign, language: str) -> dict[str, Any]:
         data = self._layouts.lists(cached_event.event, design.lists, "a4", language)
-        fields = PrintedFields(design.lists.question)
+        fields = PrintedFields(columns=design.lists.questions(cached_event.event.spec.form))
         return data | {
             "people": (await self._people.load_sample(cached_event, fields, language))[:_LIST_ROWS]
         }

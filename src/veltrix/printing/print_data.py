@@ -1,8 +1,8 @@
 """Loads the attendees to print, and builds the data about each ticket for the Typst templates of badges,
 certificates and lists.
 
-The templates read the keys `name`, `ticket`, `more` and `more_short` (add-ons), `line` (an answer),
-`present`, and optionally `code`, `colour` and `ink`.
+The templates read the keys `name`, `ticket`, `more` and `more_short` (add-ons), `line` (a badge's answer),
+`columns` (a list's answers), `present`, `unpaid`, and optionally `code`, `colour` and `ink`.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
 from veltrix.domain.colours import contrast
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import Event
-from veltrix.domain.orders.registration import RegistrationStatus
+from veltrix.domain.events.event import Event, Question
+from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.name_matching import last_name_sort_key
 from veltrix.formatting.sanitizing import sanitize_multiline
@@ -41,11 +41,12 @@ _SAMPLE_SIZE: Final = 50
 
 
 class PrintedFields(NamedTuple):
-    """The fields printed besides the name: an answer, the ticket's QR code, and a colour per ticket type."""
+    """The fields printed besides the name: answers, the ticket's QR code, and a colour per ticket type."""
 
     question: str = ""
     codes: bool = False
     colours: Mapping[str, str] = MappingProxyType({})
+    columns: Sequence[Question] = ()
 
 
 class AttendeePrintData:
@@ -77,11 +78,8 @@ class AttendeePrintData:
         }
         ids = await select_registration_ids(self._people, signer, event, selection)
         tickets: list[dict[str, Any]] = []
-        pages = read_registrations(self._queries, event.id, ids)
-        # "seat" selects one row per ticket.
-        async for rows in self._rows.build_pages(cached_event, pages, "seat"):
-            ticket_rows = [row for row in rows if isinstance(row, SeatRow)]
-            tickets += printed_tickets(ticket_rows, event, fields, language)
+        async for page in read_registrations(self._queries, event.id, ids):
+            tickets += await self._tickets_of(cached_event, page, fields, language)
             if len(tickets) > limits.PRINTED_MAX:
                 raise invalid_query("category", "many_printed", most=limits.PRINTED_MAX)
             # Pause while the server is busy with registrations.
@@ -100,13 +98,20 @@ class AttendeePrintData:
         pages = read_registrations(queries, event.id, result.registrations)
         tickets = [
             ticket
-            async for rows in self._rows.build_pages(cached_event, pages, "seat")
-            for ticket in printed_tickets(
-                [row for row in rows if isinstance(row, SeatRow)], event, fields, language
-            )
+            async for page in pages
+            for ticket in await self._tickets_of(cached_event, page, fields, language)
         ]
         tickets.sort(key=lambda ticket: len(ticket["name"]), reverse=True)
         return tickets or [_placeholder_ticket(event, fields, language)]
+
+    async def _tickets_of(
+        self, cached_event: CachedEvent, orders: list[Registration], fields: PrintedFields, language: str
+    ) -> list[dict[str, Any]]:
+        event, rows = cached_event.event, list[SeatRow]()
+        for order, (row, decrypted) in zip(orders, await self._rows.build(cached_event, orders), strict=True):
+            rows += self._rows.ticket_rows(event.spec, order, row, decrypted)
+        unpaid = {order.id for order in orders if PaymentState.DUE in order.payment_states()}
+        return _printed_tickets(rows, unpaid, event, fields, language)
 
 
 def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> dict[str, Any]:
@@ -118,15 +123,17 @@ def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> d
         "more": "",
         "more_short": "",
         "line": translations["sample_answer"] if fields.question else "",
+        "columns": [translations["sample_answer"]] * len(fields.columns),
         "present": False,
+        "unpaid": False,
     }
     return (
         ticket | ({"code": "-"} if fields.codes else {}) | _colour_fields(fields.colours.get(ticket_type.key))
     )
 
 
-def printed_tickets(
-    rows: Sequence[SeatRow], event: Event, fields: PrintedFields, language: str
+def _printed_tickets(
+    rows: Sequence[SeatRow], unpaid_orders: set[str], event: Event, fields: PrintedFields, language: str
 ) -> list[dict[str, Any]]:
     """Return the template data of each ticket that is not cancelled."""
     fmt = Formatter(language, event.spec.planned_start_ms())
@@ -135,10 +142,12 @@ def printed_tickets(
         for kind in {row.kind for row in rows}
     }
     short_titles = {kind: sanitize_multiline(short_addon_label(event.spec, kind, fmt)) for kind in titles}
-    question = next(
-        (candidate for candidate in event.spec.form.questions if candidate.key == fields.question), None
-    )
-    answer_labels = {} if question is None else labels_for_answers(question, language)
+    labels = {question.key: labels_for_answers(question, language) for question in event.spec.form.questions}
+
+    def answer(row: SeatRow, key: str) -> str:
+        formatted = format_answer(row.answers.get(key), labels.get(key, {}))
+        return "" if formatted is None else sanitize_multiline(str(formatted))
+
     active_rows = [row for row in rows if row.status == "active"]
     addons = defaultdict(list)
     for row in active_rows:
@@ -151,9 +160,9 @@ def printed_tickets(
             + (f" · {reserved_seats_label([row.spot], language)}" if row.spot else ""),
             "more": ", ".join(titles[kind] for kind in addons[row.registration, row.number]),
             "more_short": ", ".join(short_titles[kind] for kind in addons[row.registration, row.number]),
-            "line": sanitize_multiline(
-                str(format_answer(row.answers.get(fields.question), answer_labels) or "")
-            ),
+            "line": answer(row, fields.question),
+            "columns": [answer(row, question.key) for question in fields.columns],
+            "unpaid": row.registration in unpaid_orders,
             "present": row.checked_in_at is not None,
         }
         | ({"code": row.ticket} if fields.codes and row.ticket else {})

@@ -176,7 +176,11 @@ class PrintOperations:
         data = self._layouts.lists(cached_event.event, design, paper, language)
         throttle = self._create_throttle()
         people = await self._people.load_selected(
-            cached_event, query, PrintedFields(design.question), language, throttle
+            cached_event,
+            query,
+            PrintedFields(columns=design.questions(cached_event.event.spec.form)),
+            language,
+            throttle,
         )
         return await self._render_response(
             request, cached_event, "attendance", people, data, limits.ATTENDEES_PER_BATCH, throttle

@@ -111,6 +111,8 @@ class People:
         if numbered.fact.kind is FactKind.PERSON_ERASED:
             self.texts.forget(numbered.fact.event)
             self._may_hold_erased.set()
+        elif numbered.fact.event_after:
+            self.texts.follow(numbered.fact.event_after)
 
     def reset_partition(self, _partition: int) -> None:
         # The lost facts may include an erasure.

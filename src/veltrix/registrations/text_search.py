@@ -7,6 +7,7 @@ event's part of the cache.
 from __future__ import annotations
 
 import asyncio
+import re
 from collections import Counter, OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -15,17 +16,20 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.name_matching import fold_name, search_words
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.order_rows import Label, RowsVersion, SearchText
+from veltrix.ports.event_query import EventOrder, EventQuery
+from veltrix.ports.order_rows import Label, RowsVersion, SearchText, TextRow
 from veltrix.ports.registration import Ports
 from veltrix.records.notes import NoteChange, NoteStore
 from veltrix.registrations.attendee_lookup import small_batches
 from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.registrations.order_rows.search_text import decrypt_texts, search_text, seat_line, spellings
 from veltrix.registrations.order_rows.writer import read_orders
+from veltrix.registrations.search_patterns import AnswerLabels, answer_labels, word_pattern
 from veltrix.schemas.personal_data import decrypt_registrations
 
 _CODE_PREFIX_MIN_CHARS: Final = 4
@@ -46,8 +50,8 @@ class _CachedNote(NamedTuple):
     tags: dict[str, str]
     """The original spelling of each folded tag."""
 
-    def has_any(self, word: str, phonetic: str) -> bool:
-        return word in self.words or phonetic in self.words
+    def has_any(self, word: str, phonetic: str, pattern: re.Pattern[str] | None) -> bool:
+        return word in self.words or phonetic in self.words or bool(pattern and pattern.search(self.words))
 
 
 @dataclass(slots=True)
@@ -59,6 +63,9 @@ class _CachedEvent:
     notes_read_ms: int = 0
     texts: dict[str, SearchText] = field(default_factory=dict)
     notes: dict[str, _CachedNote] = field(default_factory=dict)
+    labels: AnswerLabels = field(default_factory=dict)
+    labels_version: int = 0
+    """The event's version that the labels are from; 0 until they are read."""
 
     @property
     def is_complete(self) -> bool:
@@ -67,6 +74,13 @@ class _CachedEvent:
     @property
     def rows(self) -> int:
         return 1 + len(self.texts) + len(self.notes)
+
+    def set_labels(self, event: Event) -> None:
+        if event.version > self.labels_version:
+            self.labels, self.labels_version = answer_labels(event.spec.form), event.version
+
+    def needs_marks(self, row: TextRow) -> bool:
+        return bool(self.labels or row.labels & Label.INVOICED.value)
 
     def add_note(self, change: NoteChange) -> None:
         known, note = self.notes.get(change.registration), change.note
@@ -102,8 +116,11 @@ class TextSearch:
             if not has_rows:
                 cached[event] = await self._without_rows(organizer, event)
             entry = cached[event]
+            next_events = events[position : position + limits.EVENTS_READ_AT_ONCE]
+            if not (entry.labels_version and entry.is_complete):
+                await self._read_labels(organizer, cached, next_events)
             while not entry.is_complete:
-                await self._read_page(cached, events[position : position + limits.EVENTS_READ_AT_ONCE])
+                await self._read_page(cached, next_events)
                 if now_s() > deadline_s:
                     break
             found[event] = await matcher.find(entry)
@@ -124,6 +141,11 @@ class TextSearch:
     def forget(self, event: str) -> None:
         """Call when an erasure is published. Its keys are gone by then, so the person is not cached again."""
         self._events.pop(event, None)
+
+    def follow(self, event: Event) -> None:
+        """Call when a change of the event is published, because its choices may be reworded."""
+        if entry := self._events.get(event.id):
+            entry.set_labels(event)
 
     def clear(self) -> None:
         self._events.clear()
@@ -170,6 +192,14 @@ class TextSearch:
                 entry.texts |= await self._compute_texts(page)
         return entry
 
+    async def _read_labels(
+        self, organizer: str, cached: Mapping[str, _CachedEvent], events: Sequence[str]
+    ) -> None:
+        if unread := [event for event in events if not cached[event].labels_version]:
+            query = EventQuery(organizer, order=EventOrder.ID, ids=unread)
+            for view in await self._ports.queries.events(query, "", len(unread)):
+                cached[view.event.id].set_labels(view.event)
+
     async def _read_page(self, cached: Mapping[str, _CachedEvent], events: Sequence[str]) -> None:
         """Read rows of the first event, and of the others that are equally far, such as all unread ones."""
         seq = cached[events[0]].read_seq
@@ -178,7 +208,12 @@ class TextSearch:
         )
         if not rows:
             raise Unavailable("the order rows are being rebuilt")
-        texts = await decrypt_texts(self._ports.vault, [row.text for row in rows if row.text])
+        usable = [
+            row.text
+            for row in rows
+            if row.text and (row.text.has_marks or not cached[row.event].needs_marks(row))
+        ]
+        texts = await decrypt_texts(self._ports.vault, usable)
         unwritten = [row for row in rows if row.labels and row.registration not in texts]
         for event, of_event in groupby(unwritten, attrgetter("event")):
             orders = await read_orders(
@@ -206,6 +241,7 @@ class TextSearch:
 
 class _Matcher:
     def __init__(self, text: str, tags: Sequence[str]) -> None:
+        self._text = text
         self._words = search_words(text)
         self._seat = seat_line(text.strip().removeprefix("/")) if "/" in text else ""
         self._tags = set(map(fold_name, tags))
@@ -213,13 +249,13 @@ class _Matcher:
     async def find(self, entry: _CachedEvent) -> Matches:
         texts, matches, is_complete = list(entry.texts.values()), [], entry.is_complete
         for start in range(0, len(texts), limits.SEARCH_ROWS_AT_ONCE):
-            matches += self._among(texts[start : start + limits.SEARCH_ROWS_AT_ONCE], entry.notes)
+            matches += self._among(texts[start : start + limits.SEARCH_ROWS_AT_ONCE], entry)
             await asyncio.sleep(0)
         matches.sort(key=attrgetter("arrival"), reverse=True)
         return Matches([text.registration for text in matches], is_complete)
 
-    def _among(self, texts: list[SearchText], notes: Mapping[str, _CachedNote]) -> list[SearchText]:
-        seat = self._seat
+    def _among(self, texts: list[SearchText], entry: _CachedEvent) -> list[SearchText]:
+        seat, notes = self._seat, entry.notes
         if self._tags:
             texts = [
                 text
@@ -229,13 +265,17 @@ class _Matcher:
         for word, phonetic in self._words:
             # The newline anchors the word at the start of a code. NUL matches no code.
             code_prefix = f"\n{word}" if len(word) >= _CODE_PREFIX_MIN_CHARS else "\0"
+            pattern = word_pattern(self._text, word, phonetic, entry.labels)
             texts = [
                 text
                 for text in texts
                 if word in text.words
                 or phonetic in text.words
                 or code_prefix in text.codes
+                or (pattern and pattern.search(text.words))
                 or (seat and seat in text.seats)
-                or (notes and (note := notes.get(text.registration)) and note.has_any(word, phonetic))
+                or (
+                    notes and (note := notes.get(text.registration)) and note.has_any(word, phonetic, pattern)
+                )
             ]
         return texts

@@ -155,6 +155,8 @@ class TaskKind(StrEnum):
     OVERSIZED_TICKETS = "oversized_tickets", TaskSpec("/slots")
     # The smallest group of a private room exceeds what one order may have.
     UNBOOKABLE_ROOMS = "unbookable_rooms", TaskSpec("/slots")
+    # Ticket types are on none of the event's check-in lists.
+    NO_ENTRANCE = "no_entrance", TaskSpec("/door")
     # Unpaid orders look suspicious, and may need to be released.
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
     # Orders were refused because one address or network has too many unpaid tickets.

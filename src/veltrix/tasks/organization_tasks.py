@@ -48,6 +48,7 @@ from veltrix.tasks.unsellable import (
     is_locked_by_expired_codes,
     oversized_ticket_types,
     unbookable_rooms,
+    ticket_types_without_entrance,
     unsellable_seats,
     unsellable_slot_places,
 )
@@ -272,6 +273,7 @@ class OrganizationTaskFinder:
             only_transfer = terms.transfer if terms and terms.online is None and not terms.at_door else None
             if only_transfer and costs_money(event) and not offers_transfer(spec, now_ms):
                 yield Task(TaskKind.TRANSFERS_ENDED, event.id)
+        yield Task(TaskKind.NO_ENTRANCE, event.id, count=ticket_types_without_entrance(spec))
         for pair in unsupported_pairs(spec):  # two features that do not work together
             yield Task(TaskKind.UNSUPPORTED_PAIR, event.id, values=(pair.code,))
         # A draw fetches public randomness (the beacon) from relay servers. Relays that stay silent for too

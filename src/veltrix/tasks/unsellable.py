@@ -1,4 +1,4 @@
-"""Counts the reserved seats, time slot places and ticket types that can never be sold.
+"""Counts the reserved seats, time slot places and ticket types that can never be sold or used.
 
 The task list warns the organizer about them. A pool is a capacity that ticket types share.
 """
@@ -68,6 +68,17 @@ def unbookable_rooms(spec: EventSpec) -> int:
                     sizes.add(size)
             count += max(sizes) < row.min_people
     return count
+def ticket_types_without_entrance(spec: EventSpec) -> int:
+    """Count the ticket types that no check-in list admits, except those that are valid only for slots."""
+    if not spec.check_in_lists:
+        return 0
+    lists = spec.all_check_in_lists()
+    return sum(
+        not any(check_in_list.admits([ticket_type.key]) for check_in_list in lists)
+        for ticket_type in spec.categories
+        if ticket_type.is_for_people and ticket_type.valid_days != ()
+        if not (ticket_type.hidden and ticket_type.withdrawn)  # deleted in the console
+    )
 
 
 def is_locked_by_expired_codes(spec: EventSpec, now_ms: int) -> bool:

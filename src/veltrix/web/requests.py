@@ -163,7 +163,7 @@ class HttpRequest:
     - `series`: set for an internal request that applies a series' change to one of its events.
     - `in_process`: the console or a job sent the request.
     - `needs_strong_read`: reads must bypass caches (`consistency=strong`).
-    - `is_dry_run`: set by a handler that only previews a change, to skip the audit log.
+    - `is_dry_run`: set by a handler that only previews a change or makes none, to skip the audit log.
     - `sent_version`: the read-only `version` of an object that the client sent back.
     - `retry_policy`: how a form's steps are retried during an outage.
 

@@ -51,11 +51,12 @@ from veltrix.domain.events.event import (
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.events.questions import Condition
 from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.validation import changes as change_validation
 from veltrix.domain.validation import event as validation
+from veltrix.domain.validation.changes import check_change
 from veltrix.domain.validation.event import (
     Fault,
     check_booked_slots,
-    check_change,
     check_entered_draw,
     check_sold_days,
     check_spec,
@@ -596,14 +597,15 @@ def test_harmless_changes_are_allowed_after_publication(changes: dict[str, Any])
     assert check_change(VALID_SPEC, replace(VALID_SPEC, **changes), published=True) == []
 
 
-def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatch):
+@pytest.mark.parametrize("module", [validation, change_validation])
+def test_examples_cover_every_fault_in_the_source(module, monkeypatch: pytest.MonkeyPatch):
     reached: set[int] = set()
 
     def record_call_site(*parts: Any) -> Fault:
         reached.add(sys._getframe(1).f_lineno)
         return Fault(*parts)
 
-    monkeypatch.setattr(validation, "Fault", record_call_site)
+    monkeypatch.setattr(module, "Fault", record_call_site)
     draw_event = Event("evt_1", "org_1", replace(VALID_SPEC, draw=DRAW), "key", created_ms=0, changed_ms=0)
     proving_spec = replace(VALID_SPEC, draw=replace(DRAW, proves_winners=True))
     checks: list[Callable[[], object]] = [
@@ -626,7 +628,7 @@ def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatc
     ]
     for check in checks:
         check()
-    tree = ast.parse(inspect.getsource(validation))
+    tree = ast.parse(inspect.getsource(module))
     call_sites = {
         (node.lineno, node.end_lineno)
         for node in ast.walk(tree)

@@ -41,3 +41,21 @@ def test_names_sort_by_last_name():
         "Wolf, Sarah",
         "王小明",
     ]
+
+
+@pytest.mark.parametrize(
+    ("name", "last_name"),
+    [
+        ("Wendy Carter, PhD", "carter"),
+        ("Dr. Wendy Carter Jr., M.Sc., MBA", "carter"),
+        ("Carter, Wendy, Ph.D.", "carter"),
+        ("Ann Lee, RN", "lee"),
+        ("Tom Weiss (band, drums)", "weiss"),
+        ("Tom Weiss - band", "weiss"),
+        ("García Márquez, G.", "garcia marquez"),
+        ("Li Meng", "meng"),
+        ("(guest)", "guest"),
+    ],
+)
+def test_degrees_and_remarks_do_not_count_in_sorting(name, last_name):
+    assert last_name_sort_key(name)[0] == last_name

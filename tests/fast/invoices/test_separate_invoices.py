@@ -1,6 +1,7 @@
 """Tests of events whose additions get their own invoice. A ticket costs €25, and a workshop €10."""
 
 from contextlib import asynccontextmanager
+from unittest.mock import patch
 
 import pytest
 
@@ -9,6 +10,8 @@ from tests.support.invoices.business import ADDRESS, BANK, SELLER, post_payment,
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import restorable_shop
 from tests.support.platform import order_body
+from veltrix.invoices import monthly_report
+from veltrix.journal.closed_months import Closing
 
 pytestmark = pytest.mark.extended
 
@@ -114,3 +117,22 @@ async def test_an_addition_to_one_date_of_a_paid_booking_gets_its_own_invoice():
         await shop.settle()
         await shop.skip_days(1)
         assert await valid(shop, orders[0]) == [(7500, True), (2500, False)]
+
+
+@pytest.mark.parametrize("is_closed_by_old_release", [False, True])
+@in_simulated_time
+async def test_the_books_name_the_invoice_that_a_payment_paid(is_closed_by_old_release):
+    async with order_with_addition() as (shop, order):
+        await post_payment(shop.platform, order, 1000)
+        await shop.skip_days(35)
+        if is_closed_by_old_release:
+            with patch.object(
+                monthly_report, "Closing", lambda *fields, **_: Closing(*fields, is_itemized=True)
+            ):
+                await shop.books("2031-03")
+        numbers = [
+            item["number"] for item in (await shop.get(f"/v1/registrations/{order}/invoices"))["items"]
+        ]
+        expected = [", ".join(numbers)] * 2 if is_closed_by_old_release else numbers
+        for _ in range(2):
+            assert [row[3] for row in (await shop.books("2031-03")).sheet("Payments")] == expected

@@ -111,7 +111,7 @@ async def _tick(_request: httpx.Request) -> None:
 
 @asynccontextmanager
 async def running_installation(
-    config: Config, *, notifies: bool, **payment_providers: Any
+    config: Config, *, notifies: bool, stores_mail_settings: bool = False, **payment_providers: Any
 ) -> AsyncIterator[Installation]:
     """Serve a data directory. Unless it `notifies`, any mail server or webhook is accepted but not called."""
     built: list[Installation] = []
@@ -120,11 +120,10 @@ async def running_installation(
         notification = externals.notification
         if not notifies:
             notification = replace(
-                notification,
-                notification_settings=MemoryNotificationSettings(),
-                destinations=FakeDestinations(),
-                mail_servers=AcceptingMailServers(),
+                notification, destinations=FakeDestinations(), mail_servers=AcceptingMailServers()
             )
+            if not stores_mail_settings:
+                notification = replace(notification, notification_settings=MemoryNotificationSettings())
         externals = replace(
             externals,
             isolation=MemoryIsolation(),

@@ -508,6 +508,14 @@ async def unbookable_rooms(shop):
     event = await shop.platform.open_event(**EVENING, programme=[room], seats_per_registration=6)
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", {"seats_per_registration": 8})
+async def no_entrance(shop):
+    dinner = {"key": "dinner", "title": "Dinner", "categories": ["vip"]}
+    event = await shop.platform.open_event(
+        categories=[{"key": "std"}, {"key": "vip"}], check_in_lists=[dinner]
+    )
+    yield
+    lists = [dinner, {"key": "entrance", "title": "Entrance"}]
+    await _send(shop, "PATCH", f"/v1/events/{event}", {"check_in_lists": lists})
 
 
 async def unsellable_seats(shop):

@@ -80,7 +80,11 @@ class AccountPages:
         passkeys = {passkey.id: passkey for passkey in await self._passkeys.for_member(visitor.member)}
         if passkey_id and passkey_id not in passkeys:
             raise Problem("not_found")
-        return visitor.page("passkey.html", passkey=passkeys[passkey_id] if passkey_id else None)
+        return visitor.page(
+            "passkey.html",
+            passkey=passkeys[passkey_id] if passkey_id else None,
+            name_max_chars=limits.NAME_MAX_CHARS,
+        )
 
     @console_form("/account/passkey", "passkeyForm", ANY_ROLE)
     async def passkey(self, visitor: Visitor, fields: Fields) -> HttpResponse:

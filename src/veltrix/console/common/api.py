@@ -64,6 +64,8 @@ class MemberApi:
         self._router = router
         self._request = request
         self._api_key = key_of(member, sponsors)
+        self.has_written = False
+        """Whether any request other than GET was sent."""
 
     def may(self, scope: Scope) -> bool:
         """Whether the member has this scope."""
@@ -160,6 +162,7 @@ class MemberApi:
         operation = endpoint.operations.get(method)
         if operation is None:
             raise Problem("not_found")
+        self.has_written |= method != "GET"
         browser_languages = parse_accept_language(self._request.headers.get(b"accept-language", b""))
         query_language = lenient_query(self._request.scope).get("lang", "")
         request_headers = {

@@ -43,13 +43,28 @@ def refund_step_fields(event: dict[str, Any]) -> Fields:
 
 def refund_steps(fields: Fields) -> list[dict[str, Any]]:
     """Parse the form's refund steps for the API, earliest deadline first. Skip rows that refund nothing."""
-    rows = [
-        {name: parse_count(fields.get(f"back.{row}.{name}", "").strip(" %")) for name in ("hours", "percent")}
+    return list(_refund_steps_by_row(fields).values())
+
+
+def refund_fields_by_pointer(fields: Fields) -> Fields:
+    return {
+        f"/refund_steps/{index}{suffix}": f"back.{row}.{name}"
+        for index, row in enumerate(_refund_steps_by_row(fields))
+        for suffix, name in (("", "percent"), ("/hours", "hours"))
+    }
+
+
+def _refund_steps_by_row(fields: Fields) -> dict[int, dict[str, Any]]:
+    rows: dict[int, dict[str, Any]] = {
+        row: {
+            name: parse_count(fields.get(f"back.{row}.{name}", "").strip(" %"))
+            for name in ("hours", "percent")
+        }
         for row in range(limits.REFUND_STEPS_MAX)
         if fields.get(f"back.{row}.percent", "").strip(" %0")  # nothing remains of "", "0" or "0 %"
-    ]
-    are_hours_valid = all(isinstance(step["hours"], int) for step in rows)
-    return sorted(rows, key=lambda step: -step["hours"]) if are_hours_valid else rows
+    }
+    are_hours_valid = all(isinstance(step["hours"], int) for step in rows.values())
+    return dict(sorted(rows.items(), key=lambda item: -item[1]["hours"])) if are_hours_valid else rows
 
 
 def unique_key(key: str, taken: set[str]) -> str:

@@ -3,20 +3,22 @@
 For a handler declared with `@console_form("/team", "teamForm", Scope.ADMIN)`, this module authenticates the
 team member, checks the scope and the CSRF token, and parses the form. The handler gets a `Visitor` and the
 fields. It makes its change through `visitor.api`, and returns `visitor.redirect(...)`. If the API raises a
-`Problem` (an HTTP error), the handler shows the form again with `visitor.page(...)`.
+`Problem` (an HTTP error), the handler shows the form again with `visitor.page(...)`. If the handler does not,
+the page at the form's own address is shown with the input and the problem.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from functools import partial, wraps
 from typing import Any, Final, TypeVarTuple
 from urllib.parse import parse_qsl, quote, unquote
 
 import msgspec
 from jinja2 import Environment
+from markupsafe import escape
 
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.settings import LiveSettings
@@ -24,6 +26,7 @@ from veltrix.commands.submitter import RandomBytes
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.navigation import Header, Navigation
+from veltrix.console.common.refusals import RefusedForm, field_of, is_fixable, is_merged, typed_fields
 from veltrix.console.common.sessions import SESSION_COOKIE, SESSION_LIFETIME_S, SignIns, Visit
 from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, SeriesAsEventApi, WholeSeries, load_series
 from veltrix.domain import limits
@@ -67,6 +70,8 @@ _RETURN_TO_COOKIE: Final = "veltrix_wanted"
 """Cookie with the page that somebody asked for before they signed in."""
 _CONSOLE_PATH: Final = re.compile(r"/console/[\w/?=&%.~+-]*", re.ASCII)
 """The paths to which a member may be sent after signing in. This prevents open redirects."""
+_REFUSED_FORM: Final = "veltrix.refused_form"
+"""The key of the ASGI scope under which a form's page gets the `RefusedForm`."""
 ANY_ROLE: Final = None
 """The scope of pages for all members."""
 Fields = dict[str, str]
@@ -91,7 +96,8 @@ class Visitor:
         self.navigation = Navigation(visit.member, self.organizer_slug, request.scope["path"], self.fmt)
         self._header: Header | None = None
         self._is_series_updating = False
-        self._submitted_key = ""  # the Idempotency-Key of the submitted form
+        self._refused: RefusedForm | None = request.scope.get(_REFUSED_FORM)
+        self._submitted = self._refused.fields if self._refused else {}
 
     @property
     def query(self) -> Fields:
@@ -140,27 +146,51 @@ class Visitor:
         header. Unless `values` overrides them, the template gets a new Idempotency-Key as `key` and the
         validation messages as `faults`.
         """
-        values = {"key": self.new_key(), "faults": self.field_faults(problem), **values}
-        if problem is not None and problem.status >= 500 and self._submitted_key:
-            values["key"] = self._submitted_key  # the request may still succeed, so a retry reuses its key
-        response = self.console.render(
+        problem = problem or (self._refused.problem if self._refused else None)
+        values = {
+            "key": self.new_key(),
+            "faults": self.field_faults(problem),
+            "header": self._header,
+            **values,
+        }
+        if problem is None:
+            return self._render(template, None, values)
+        if problem.status >= 500 and (key := self._submitted.get("key")):
+            values["key"] = key  # the request may still succeed, so a retry reuses its key
+        response = self._refusal(template, problem, values)
+        response.status = problem.status
+        return response
+
+    def _refusal(self, template: str, problem: Problem, values: dict[str, Any]) -> HttpResponse:
+        """Render a page with what was typed. Each fault appears at its field, or else in the notice."""
+        typed, body = typed_fields(self._submitted), self._problem_body(problem)
+        if typed and not is_merged(self._submitted):
+            values["fields"] = {**(values.get("fields") or values.get("values") or {}), **typed}
+        response = self._render(template, body, values)
+        messages = self.faults(problem)
+        if _hides(response, messages.values()):
+            located = {field_of(fault, typed): messages[fault.field] for fault in problem.errors}
+            response = self._render(template, body, values | {"faults": located})
+        if _hides(response, messages.values()):
+            body.detail = " ".join(messages.values())
+            response = self._render(template, body, values | {"faults": {}})
+        return response
+
+    def _render(self, template: str, problem: ProblemBody | None, values: dict[str, Any]) -> HttpResponse:
+        return self.console.render(
             self.request,
             template,
             member=self.member,
             profile=self.console.sign_ins.profile(self.member),
             navigation=self.navigation,
-            header=values.pop("header", self._header),
             whole_series=isinstance(self.api, SeriesAsEventApi),
             series_updating=self._is_series_updating,
             standing_notice=None if problem else self.navigation.standing_notice(self.request.mail_state),
             csrf=self.visit.csrf,
             may_write=self.api.may(Scope.WRITE),
-            problem=None if problem is None else self._problem_body(problem),
+            problem=problem,
             **values,
         )
-        if problem is not None:
-            response.status = problem.status
-        return response
 
     def _problem_body(self, problem: Problem) -> ProblemBody:
         """Localize a problem. Validation errors get a generic text, as details appear at the fields."""
@@ -193,7 +223,7 @@ class Visitor:
         )  # then the CSRF token is not needed, and may be from an earlier session
         if not is_same_origin and not self.visit.is_valid_csrf(fields.get("csrf", "")):
             raise Problem("form_expired")
-        self._submitted_key = fields.get("key", "")
+        self._submitted = fields
         return fields | {"lang": self.language}
 
     def faults(self, problem: Problem | None) -> dict[str, str]:
@@ -205,16 +235,24 @@ class Visitor:
         return {pointer.rpartition("/")[2]: text for pointer, text in self.faults(problem).items()}
 
 
+def _hides(page: HttpResponse, messages: Collection[str]) -> bool:
+    """Whether a page neither marks a field nor shows any of these messages."""
+    signs = ('aria-invalid="true"', 'class="error"', *map(escape, messages))
+    return bool(messages) and not any(sign.encode() in page.body for sign in signs)
+
+
 async def parse_form(request: HttpRequest, max_bytes: int) -> Fields:
-    """Parse the fields of a submitted form. Raises `Problem`."""
+    """Parse the fields of a submitted form. Raises `Problem`.
+
+    Browsers send a line break as two characters, but count it as one towards a field's limit.
+    """
     require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
     raw = await request.body(max_bytes)
     try:
-        return dict(
-            parse_qsl(raw.decode("ascii"), keep_blank_values=True, max_num_fields=limits.FORM_FIELDS_MAX)
-        )
+        pairs = parse_qsl(raw.decode("ascii"), keep_blank_values=True, max_num_fields=limits.FORM_FIELDS_MAX)
     except ValueError:
         raise invalid_body() from None
+    return {name: text.replace("\r\n", "\n") for name, text in pairs}
 
 
 def faults_of(problem: Problem, language: str) -> dict[str, str]:
@@ -271,9 +309,25 @@ def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handl
         except _FormRefused as refused:
             page = refused.render()
             return page if isinstance(page, HttpResponse) else await page
+        except Problem as problem:
+            if not (form_args and is_fixable(problem)):
+                raise
+            return await _reopen(console, request, RefusedForm(problem, *form_args))
         return response
 
     return handler
+
+
+async def _reopen(console: ConsolePages, request: HttpRequest, refused: RefusedForm) -> Sendable:
+    """Show the page at a refused form's address. Raises the form's problem if there is no such page."""
+    endpoint, _ = console.router.find(request.scope["path"])
+    if operation := endpoint.operations.get("GET"):
+        request.operation, request.scope[_REFUSED_FORM] = operation, refused
+        with suppress(Problem):
+            page = await operation.handler(request)
+            if page.status == refused.problem.status:
+                return page
+    raise refused.problem
 
 
 async def _act_on_series(visitor: Visitor) -> bool:

@@ -199,7 +199,7 @@ class DoorPages:
                     path, {"days": event.days or _suggested_days(event)}, version=event.version
                 )
             else:
-                check_in_lists = _changed_lists(event, fields)
+                check_in_lists = _changed_lists(event, fields, visitor.text["doors"]["entrance"])
                 await visitor.api.patch(path, {"check_in_lists": check_in_lists}, version=event.version)
         except Problem as problem:
             # These actions have no dialog in which to show the error.
@@ -327,8 +327,11 @@ def _describe_list_rules(visitor: Visitor, event: EventOut, check_in_list: Check
         yield fmt.deadline(check_in_list.closes_at, zone)
 
 
-def _changed_lists(event: EventOut, fields: Fields) -> list[Any]:
-    """Return the event's check-in lists after the removal or addition that the form requests."""
+def _changed_lists(event: EventOut, fields: Fields, entrance_title: str) -> list[Any]:
+    """Return the event's check-in lists after the removal or addition that the form requests.
+
+    Only an event without lists and days has an entrance by itself, so the first list brings one along.
+    """
     lists = event.check_in_lists
     if removed := fields.get("remove"):
         return [check_in_list for check_in_list in lists if check_in_list.key != removed]
@@ -349,4 +352,8 @@ def _changed_lists(event: EventOut, fields: Fields) -> list[Any]:
         "opens_at": typed_instant(fields.get("opens", ""), event.time_zone),
         "closes_at": typed_instant(fields.get("closes", ""), event.time_zone),
     }
-    return [*lists, added]
+    entrance_key = slugify(entrance_title)
+    if lists or event.days or added["key"] == entrance_key:
+        return [*lists, added]
+    slot_row_keys = {item.slots.key for item in event.programme if item.slots}
+    return [{"key": unique_key(entrance_key, slot_row_keys), "title": entrance_title}, added]

@@ -15,6 +15,7 @@ from datetime import datetime
 from typing import Final, Literal
 
 import msgspec
+from markupsafe import Markup
 
 from veltrix.console.common.event_sentences import EventSentences
 from veltrix.console.common.events import payment_account, text_of
@@ -26,6 +27,7 @@ from veltrix.console.common.sale_status import sale_of
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.events.beacon_status import BeaconStatus
+from veltrix.formatting.markdown import markdown_to_html
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.accounts import MailState
@@ -59,6 +61,8 @@ class Checklist:
     """Whether the provider's test key is in use, so that tickets would be valid without real payment."""
     key: str
     """The Idempotency-Key of the form that opens the sale."""
+    description: Markup
+    """Shown in full, because a copy inherits dates and names that may be outdated."""
 
     @property
     def to_do(self) -> int:
@@ -74,7 +78,9 @@ async def checklist_of(visitor: Visitor, event: EventOut) -> Checklist:
     sale = sale_of(msgspec.structs.replace(event, status=EventStatus.OPEN), visitor.fmt.now_ms)
     builder = _StepBuilder(visitor, event, sale.opens_ms or visitor.fmt.now_ms)
     opens = visitor.fmt.when(sale.opens_ms, event.time_zone) if sale.opens_ms else ""
-    return Checklist(event, [step async for step in builder.all()], opens, builder.is_test, visitor.new_key())
+    steps = [step async for step in builder.all()]
+    description = markdown_to_html(text_of(event.description, visitor) if event.description else "")
+    return Checklist(event, steps, opens, builder.is_test, visitor.new_key(), description)
 
 
 async def missing_seller_details(visitor: Visitor, event_id: str) -> list[str]:

@@ -28,7 +28,7 @@ class FilePages:
 
     @console_page("GET", "/events/{event}/files", "files", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        return await self._page(visitor)
+        return await files_page(visitor)
 
     @console_page("GET", "/events/{event}/export", "exportFile", Scope.READ)
     async def export(self, visitor: Visitor) -> Sendable:
@@ -43,23 +43,24 @@ class FilePages:
         submitted = await read_upload(visitor)
         event = visitor.event_id
         if not submitted.content:
-            return await self._page(visitor, fault=visitor.text["files"]["missing"])
+            return await files_page(visitor, fault=visitor.text["files"]["missing"])
         try:
             if submitted.fields.get("kind") == "payments":
                 return await import_statement(visitor, submitted)
             upload = await post_file(visitor, UploadOut, f"/v1/events/{event}/uploads", submitted)
             return visitor.redirect(f"/console/events/{event}/lists/{upload.id}")
         except Problem as problem:
-            return await self._page(visitor, problem)
+            return await files_page(visitor, problem)
 
-    async def _page(self, visitor: Visitor, problem: Problem | None = None, fault: str = "") -> HttpResponse:
-        event = await read_event(visitor)
-        jobs = await visitor.api.read(JobPage, "/v1/jobs", event=event.id, limit=_JOBS_SHOWN)
-        if problem is not None:
-            fault = " ".join(visitor.faults(problem).values())
-        recent = [
-            (job, job_title(visitor, event, job), job_status(visitor, job))
-            for job in jobs.items
-            if job.kind in JOB_KINDS
-        ]
-        return visitor.page("files.html", problem, event=event, recent=recent, fault=fault)
+
+async def files_page(visitor: Visitor, problem: Problem | None = None, fault: str = "") -> HttpResponse:
+    event = await read_event(visitor)
+    jobs = await visitor.api.read(JobPage, "/v1/jobs", event=event.id, limit=_JOBS_SHOWN)
+    if problem is not None:
+        fault = " ".join(visitor.faults(problem).values())
+    recent = [
+        (job, job_title(visitor, event, job), job_status(visitor, job))
+        for job in jobs.items
+        if job.kind in JOB_KINDS
+    ]
+    return visitor.page("files.html", problem, event=event, recent=recent, fault=fault)

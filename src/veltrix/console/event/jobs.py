@@ -20,6 +20,7 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
+from veltrix.console.event.import_export import files_page
 from veltrix.console.event.job_view import job_view, kind_of
 from veltrix.console.people.answers_view import amount_paid_elsewhere
 from veltrix.console.people.selection import describe_selection, search_orders, selection_of
@@ -126,7 +127,8 @@ class JobPages:
         }
         # Do not send the form's Idempotency-Key: the page stays open after a download, and submitting it
         # again must create a new file.
-        job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event_id}/exports", body)
+        with on_problem(files_page, visitor):
+            job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event_id}/exports", body)
         path = f"/console/events/{event_id}/jobs/{job.id}"
         return visitor.redirect(f"{path}/file" if job.file else path)
 

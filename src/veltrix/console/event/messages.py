@@ -214,7 +214,9 @@ async def _handle_form(visitor: Visitor, fields: Fields, message: MessageOut | N
     except Problem as problem:
         return await _form(visitor, event, fields, problem, message=message)
     is_scheduled = body["send"] and body["send"]["when"] != "now"
-    success_key = "saved" if action == "draft" else "message_planned" if is_scheduled else "message_sent"
+    success_key = (
+        "message_draft" if action == "draft" else "message_planned" if is_scheduled else "message_sent"
+    )
     return visitor.redirect(f"/console/events/{event.id}/messages/{saved.message.id}", success_key)
 
 
@@ -236,7 +238,7 @@ async def _form(
         problem = problem or error
     faults = _by_field(visitor.faults(problem))
     # An error about the texts as a whole has no input, so it is shown at the first subject.
-    if "texts" in faults:
+    if "texts" in faults and not body["texts"]:
         faults[f"subject.{languages[0]}"] = visitor.text["messages"]["no_text"]
     # Count the recipients, and choose the wording. The texts under "about" present an approximate count.
     past_audience = await read_past_audience(visitor, event, fields)
@@ -334,7 +336,7 @@ def body_of(visitor: Visitor, fields: Fields, event: EventOut) -> dict[str, Any]
     texts = {}
     for locale in languages_of(visitor, event):
         subject, text = fields.get(f"subject.{locale}", ""), fields.get(f"text.{locale}", "")
-        if subject.strip():
+        if subject.strip() or text.strip() not in ("", _greeting(locale).strip()):
             texts[locale] = {"subject": subject, "text": text}
     when = fields.get("when", "now")
     send: dict[str, Any] = {"when": when}

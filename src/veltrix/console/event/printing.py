@@ -22,13 +22,14 @@ from veltrix.console.common.pages import (
 )
 from veltrix.console.common.ticket_types import ticket_types
 from veltrix.console.people.selection import default_selection, describe_selection, selection_of
+from veltrix.domain import limits
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.printing.designs import PrintDesign
 from veltrix.printing.labels import LABEL_SHEETS
 from veltrix.registrations.selections import SELECTION_PARAM_NAMES
 from veltrix.schemas.events import EventOut
-from veltrix.web.problems import Problem
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpResponse, Sendable
 
 _SINGLE_BADGE_SIZES: Final = ("90x55", "86x54", "74x105", "105x148")
@@ -57,7 +58,7 @@ _CHECKBOX_FIELDS: Final = {
 _TEXT_FIELDS: Final = {
     "badges": ("question",),
     "certificates": ("heading", "text", "signer"),
-    "lists": ("question",),
+    "lists": (),
 }
 """The design's text settings. `question` is the key of the registration question whose answer is printed."""
 _COLOUR_FIELD_PREFIX: Final = "colour."
@@ -204,6 +205,9 @@ def _fields(visitor: Visitor, event: EventOut, kind: str, design: PrintDesign) -
     fields |= {name: "1" for name in _CHECKBOX_FIELDS[kind] if design_values.get(name)}
     if kind == "certificates":
         fields |= {name: fields[name] or text for name, text in _default_texts(visitor, event).items()}
+    if kind == "lists":
+        keys = (design.lists.question, *(design.lists.more_questions or ()))
+        fields |= {f"column.{key}": "1" for key in keys if key}
     if kind == "badges":
         # `labels` is either the name of a label sheet, or a size in mm such as "90x55".
         labels = design.badges.labels
@@ -228,6 +232,14 @@ def _parse_design(visitor: Visitor, event: EventOut, kind: str, fields: Fields) 
         design_values |= {
             name: "" for name, text in _default_texts(visitor, event).items() if design_values[name] == text
         }
+    if kind == "lists":
+        keys = [question.key for question in event.form.questions if fields.get(f"column.{question.key}")]
+        if len(keys) > limits.PRINTED_ANSWERS_MAX:
+            counts = {"count": len(keys), "most": limits.PRINTED_ANSWERS_MAX}
+            raise invalid_body(FieldFault("/columns", "many_entries", counts))
+        design_values["question"] = keys[0] if keys else ""
+        if keys[1:]:
+            design_values["more_questions"] = keys[1:]
     if kind == "badges":
         labels = fields.get("labels", "")
         custom_size = f"{fields.get('width', '').strip()}x{fields.get('height', '').strip()}"

@@ -55,9 +55,11 @@ class InvoicePages:
     async def write(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         buyer = {name: value for name in BUYER_FIELDS if (value := fields.get(name, "").strip())}
         body = {"buyer": buyer, "order": visitor.query.get("order", "")}
+        path = f"{_registration_path(visitor)}/invoices"
         with on_problem(_invoice_dialog, visitor, fields):
-            await visitor.api.post(f"{_registration_path(visitor)}/invoices", body, key=fields.get("key", ""))
-        return visitor.redirect(_person_path(visitor), "saved")
+            before = await visitor.api.read(InvoiceList, path)
+            after = await visitor.api.call(InvoiceList, "POST", path, body, key=fields.get("key", ""))
+        return visitor.redirect(_person_path(visitor), "unchanged" if after == before else "saved")
 
     @console_page("GET", "/events/{event}/reissue-invoices", "askToReissueInvoices", Scope.WRITE)
     async def ask_to_reissue(self, visitor: Visitor) -> HttpResponse:

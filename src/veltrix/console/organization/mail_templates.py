@@ -163,7 +163,7 @@ def _fields(saved: TemplateOut | None) -> Fields:
 
 def _body(fields: Fields) -> dict[str, str]:
     """Build a template's request body. If it is empty, the API previews the template currently in use."""
-    parts = {name: fields.get(name, "").replace("\r\n", "\n") for name in _PARTS}
+    parts = {name: fields.get(name, "") for name in _PARTS}
     if not any(text.strip() for text in parts.values()):
         return {}
     # Only the HTML is optional, so it is the only part that is omitted when blank.

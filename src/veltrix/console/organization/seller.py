@@ -133,7 +133,7 @@ def _legal_text(name: str, submitted: str) -> Fields:
     """Parse a legal text, treating a lone URL as a link."""
     if _LINK.fullmatch(submitted.strip()):
         return {"url": branding_text(name, submitted)}
-    return {"text": submitted.replace("\r\n", "\n")}
+    return {"text": submitted}
 
 
 def _part(visitor: Visitor) -> str:

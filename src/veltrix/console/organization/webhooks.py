@@ -13,6 +13,7 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
+from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.messaging.notices import NoticePage
 from veltrix.messaging.webhook_endpoints import KNOWN_KINDS, EndpointMade, EndpointOut, EndpointPage
 from veltrix.ports.access import Scope
@@ -115,11 +116,11 @@ def _api_path(visitor: Visitor) -> str:
 def _body(fields: Fields) -> dict[str, object]:
     receives = fields.get("receives")
     is_chat_format = receives in (WebhookFormat.SLACK, WebhookFormat.NTFY)
+    kinds = [] if is_chat_format or receives == "all" else [kind for kind in KNOWN_KINDS if fields.get(kind)]
     return {
         "url": fields.get("url", "").strip(),
         "description": fields.get("description", "").strip(),
         "format": receives if is_chat_format else WebhookFormat.CLOUDEVENTS,
-        "kinds": []
-        if is_chat_format or receives == "all"
-        else [kind for kind in KNOWN_KINDS if fields.get(kind)],
+        # The API reads an empty list as all kinds.
+        "kinds": ParseFailure("missing") if receives == "chosen" and not kinds else kinds,
     }

@@ -65,7 +65,10 @@ class WebsitePages:
         offer = await _offer(visitor)
         website = await visitor.api.read(Website, _WEBSITE)
         base_url = self.console.settings.current.base_url
-        return visitor.page("website_code.html", offer=offer, website=website, base_url=base_url)
+        fields = {"listed": "" if offer.id in website.unlisted else "1"}
+        return visitor.page(
+            "website_code.html", fields=fields, offer=offer, website=website, base_url=base_url
+        )
 
     @console_form("/website/code/{offer}", "saveListing", Scope.WRITE)
     async def save_listing(self, visitor: Visitor, fields: Fields) -> HttpResponse:

@@ -163,7 +163,7 @@ def with_unticked_choices(sections: Sequence[FormSection], fields: Fields) -> Fi
 def build_edit_patch(sections: Sequence[FormSection], fields: Fields) -> dict[str, Any]:
     """Return the request body for the changed fields; empty if nothing changed."""
     before = current_field_values(sections)
-    fields = {name: text.replace("\r\n", "\n").strip() for name, text in fields.items()}
+    fields = {name: text.strip() for name, text in fields.items()}
     section_changes = [_section_changes(section, before, fields) for section in sections]
     if not any(section_changes):
         return {}

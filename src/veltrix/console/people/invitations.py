@@ -21,6 +21,7 @@ from veltrix.formatting.number_parsing import parse_count
 from veltrix.invitations.schemas import InvitationAnswer, InvitationCounts, InvitationPage, InvitationPreview
 from veltrix.kit.parts import Link
 from veltrix.messaging.past_attendee_operations import EarlierReach
+from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
 from veltrix.texts import language_names
@@ -198,8 +199,10 @@ class InvitationPages:
                 recipient_count,
                 note=note,
             )
-        await visitor.api.post(f"{base}/invitation-reminders", key=fields.get("key", ""))
-        return visitor.redirect(page_path, "invited_reminded")
+        job = await visitor.api.call(
+            JobOut, "POST", f"{base}/invitation-reminders", key=fields.get("key", "")
+        )
+        return visitor.redirect(page_path, "invited_reminded" if job.total else "unchanged")
 
 
 def _body(fields: Fields) -> dict[str, object]:
@@ -210,7 +213,7 @@ def _body(fields: Fields) -> dict[str, object]:
             for name in fields
             if name.startswith(_EARLIER_EVENT_PREFIX)
         ],
-        "message": fields.get("message", "").replace("\r\n", "\n"),
+        "message": fields.get("message", ""),
         "host": fields.get("host", ""),
         "answer_by": fields.get("answer_by") or None,
         "companions": parse_count(fields.get("companions", "").strip() or "0"),

@@ -135,7 +135,9 @@ class PersonPages:
             return await person_page(visitor, await read_order(visitor), problem)
         # The field `list` marks a dialog that was opened from the guest list.
         path = f"/console/events/{order.event.id}/guests" if "list" in fields else order.path
-        return visitor.redirect(path, _SUCCESS_TEXTS.get(action, "saved"))
+        return visitor.redirect(
+            path, _SUCCESS_TEXTS.get(action, "saved") if visitor.api.has_written else "unchanged"
+        )
 
 
 async def _change_date(visitor: Visitor, fields: Fields) -> HttpResponse:

@@ -15,7 +15,7 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from veltrix.console.common.forms import refund_step_fields, refund_steps
+from veltrix.console.common.forms import refund_fields_by_pointer, refund_step_fields, refund_steps
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.text_edits import edited_text
 from veltrix.console.setup import programme_rows, question_rows
@@ -197,7 +197,7 @@ def _parse_rules(fields: Fields, event: _EventJson) -> Patch:
         "/windows/0": "closes",
         "/answers_kept_days": "kept_days",
     }
-    return Patch(body, field_by_pointer)
+    return Patch(body, field_by_pointer | refund_fields_by_pointer(fields))
 
 
 def _default_draw_payment_days(event: _EventJson) -> int:

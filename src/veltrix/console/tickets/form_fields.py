@@ -153,7 +153,7 @@ def _ticket_type_fields(
 
 
 def _own_limit_text(ticket_type: SteppedTicketType, event: EventOut) -> str:
-    """Return the ticket type's own limit in tickets; empty if only the shared capacity limits it.
+    """Return the ticket type's own limit in tickets; empty if it follows the shared capacity.
 
     Pools count seats, so a pool of 40 allows 10 family tickets for four.
     """
@@ -162,7 +162,7 @@ def _own_limit_text(ticket_type: SteppedTicketType, event: EventOut) -> str:
     own_capacity = capacities.get(ticket_type.pool)
     return (
         ""
-        if own_capacity is None or (shared_capacity is not None and own_capacity >= shared_capacity)
+        if own_capacity is None or own_capacity == shared_capacity
         else str(own_capacity // ticket_type.seat_count)
     )
 

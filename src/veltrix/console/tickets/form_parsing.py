@@ -54,6 +54,7 @@ _FINAL_STEP_FIELDS: Final = {
     "": "title", "/price": "price", "/minimum_minor": "least", "/tax_percent": "tax", "/opens_at": "opens",
     "/closes_at": "closes", "/summary": "summary", "/group": "group", "/pools": "seats",
     "/needs_approval": "approval", "/tax_parts": "part_price", "/worth_minor": "worth", "/admits": "admits",
+    "/tax_parts/0/title": "part", "/tax_parts/0/tax_percent": "part_tax",
 }  # fmt: skip
 """The form field that shows the errors of each JSON pointer within a `categories` entry."""
 _EARLIER_STEP_FIELDS: Final = {
@@ -219,7 +220,7 @@ class TicketTypesParser:
     # -- parsing
 
     def _parse_shared_capacity(self, row: Row) -> None:
-        """Parse a shared capacity, and resize the ticket types that have no lower limit of their own."""
+        """Parse a shared capacity, and resize the ticket types that have no limit of their own."""
         pool = self.pools.get(row.text("key"))
         if pool is None or not row.changed("seats"):
             return
@@ -230,7 +231,7 @@ class TicketTypesParser:
             if (
                 pool["key"] == self._venue_pool
                 and own_pool is not None
-                and own_pool["capacity"] >= old_capacity
+                and own_pool["capacity"] == old_capacity
             ):
                 own_pool["capacity"] = self.pools[pool["key"]]["capacity"]
 
@@ -242,10 +243,14 @@ class TicketTypesParser:
         self._error_fields[f"pool {pool}"] = row.prefix + name
         capacity: Any = row.integer(name)
         seat_count = people_per_ticket(row.top_level_row) or 1
+        shared_pool = self.pools.get(row.text("area") or self._venue_pool)
         if isinstance(capacity, int):
             capacity *= seat_count
+            is_new_quantity = name == "seats" and row.prefix.startswith("t") and row.changed(name)
+            shared_seats = shared_pool and shared_pool["capacity"]
+            if is_new_quantity and isinstance(shared_seats, int) and capacity >= shared_seats:
+                capacity = ParseFailure("beyond_seats", count=shared_seats)
         elif capacity is None:
-            shared_pool = self.pools.get(row.text("area") or self._venue_pool)
             capacity = (
                 ParseFailure("missing")
                 if shared_pool is None or pool == self._venue_pool
@@ -368,7 +373,7 @@ class TicketTypesParser:
             step["pools"] = [self._venue_pool]
         self._set_area(row, step)
         if stored_type is not None and row.changed("seats", "area", "admits"):
-            self._set_limit(row, stored_type.pool, step)
+            self._set_limit(row, stored_type, step)
 
     def _set_area(self, row: Row, step: TicketTypeBody) -> None:
         if row.changed("area"):
@@ -395,11 +400,11 @@ class TicketTypesParser:
             # An empty list would mean all ticket types, so deleting the last listed type is an error.
             step["addon_to"] = self.updated_references(step["addon_to"]) or ParseFailure("no_ticket_left")
 
-    def _set_limit(self, row: Row, pool: str, step: TicketTypeBody) -> None:
-        """Set an existing ticket type's limit. After publication, a limit can be resized but not added."""
-        if pool:
-            self._resize(pool, row, "seats")
-        elif self._is_draft:
+    def _set_limit(self, row: Row, stored_type: SteppedTicketType, step: TicketTypeBody) -> None:
+        """Set an existing ticket type's limit. Once the type is ordered, a limit can only be resized."""
+        if stored_type.pool:
+            self._resize(stored_type.pool, row, "seats")
+        elif not any(map(self._sales.taken_or_waitlisted.get, stored_type.keys)):
             pool = self._reserve_key(step["key"])
             self._resize(pool, row, "seats")
             step["pools"] = [*step["pools"], pool]
@@ -478,9 +483,8 @@ class TicketTypesParser:
         if isinstance(final_step["pools"], ParseFailure):
             return
         pool = step_pool(stored_step, self._stored_types[final_step["key"]].last) if stored_step else ""
-        # "sold" is the quantity after which the step ends. A published step can neither gain nor lose its
-        # pool.
-        if step_row.text("sold") and not pool and stored_step is not None and not self._is_draft:
+        # "sold" is the quantity after which the step ends. A published step cannot lose its pool.
+        if step_row.text("sold") and not pool and self._sales.taken_or_waitlisted.get(step["key"]):
             step["pools"] = ParseFailure("late_limit")
             return
         if step_row.text("sold") and not pool:

@@ -111,7 +111,7 @@ class HallPages:
     async def save_text(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
         with on_problem(_text_dialog, visitor, event, fields), hall_errors_at("hall"):
-            edited_event = with_hall(event, fields.get("hall", "").replace("\r\n", "\n"))
+            edited_event = with_hall(event, fields.get("hall", ""))
             # The text replaces the whole plan, so it could undo changes made since the editor was opened.
             if fields.get("version") != str(event.version) and edited_event.hall != event.hall:
                 raise Problem("precondition_failed")

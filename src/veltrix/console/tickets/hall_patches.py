@@ -32,7 +32,7 @@ def with_hall(event: EventOut, text: str) -> EventOut:
     without a seat. Raises `HallError`.
     """
     if not text.strip():
-        return replace(event, hall=msgspec.UNSET, choose_spots=False)
+        return replace(event, hall=msgspec.UNSET)
     capacities = {pool.key: pool.capacity for pool in event.pools}
     areas = parse_hall(text).capacities
     removed = [pool for pool in price_areas(event) or [venue_pool(event)] if pool and pool not in areas]
@@ -42,7 +42,7 @@ def with_hall(event: EventOut, text: str) -> EventOut:
         changed = _replace_area(changed, old_pool, new_pool)
     resized = {pool.key: 0 if pool.key in removed else pool.capacity for pool in changed.pools}
     resized |= price_areas(changed)
-    # A type's own limit follows its shared pool if the type could fill that pool. When an area grows from 100
+    # A type's own limit follows its shared pool if both are of the same size. When an area grows from 100
     # to 120 seats, a limit of 100 becomes 120, but a limit of 30 stays.
     for old_type, new_type in zip(ticket_types(event), ticket_types(changed), strict=True):
         old_pool, new_pool = seats_pool(event, old_type), seats_pool(changed, new_type)
@@ -50,7 +50,7 @@ def with_hall(event: EventOut, text: str) -> EventOut:
             old_pool
             and new_pool
             and new_type.pool in capacities
-            and capacities[new_type.pool] >= capacities[old_pool]
+            and capacities[new_type.pool] == capacities[old_pool]
         ):
             resized[new_type.pool] = resized[new_pool]
     return replace(changed, pools=[PoolOut(key, capacity) for key, capacity in resized.items()])
@@ -73,10 +73,10 @@ def _replace_area(event: EventOut, old: str, new: str) -> EventOut:
 
 
 def hall_patch(event: EventOut, changed: EventOut) -> dict[str, Any]:
-    """Return the seating changes as a JSON merge patch. `choose_spots` lets buyers pick their seats."""
+    """Return the seating changes as a JSON merge patch."""
     return {
         name: None if value is msgspec.UNSET else msgspec.to_builtins(value)
-        for name in ("hall", "choose_spots", "pools", "categories")
+        for name in ("hall", "pools", "categories")
         if (value := getattr(changed, name)) != getattr(event, name)
     }
 

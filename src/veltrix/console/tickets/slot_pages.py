@@ -298,7 +298,8 @@ async def _form(
     faults = {}
     fallback = "title" if row else "titles"
     for pointer, text in visitor.faults(problem).items():
-        name = _FORM_FIELD_BY_API_FIELD.get(api_field := pointer.rpartition("/")[2], api_field)
+        api_field = pointer.partition("/values")[0].rpartition("/")[2]  # without a text's language
+        name = _FORM_FIELD_BY_API_FIELD.get(api_field, api_field)
         # The field `key` is the hidden idempotency key, which cannot show an error.
         faults[name if name in fields and name != "key" else fallback] = text
     times_preview = ""

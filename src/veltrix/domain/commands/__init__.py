@@ -99,6 +99,8 @@ class ChangeEvent:
     """Whether new VAT rates apply only to later sales."""
     slot_note: str | UnsetType = UNSET
     """What the organizer tells the people whose time slots this change cancels."""
+    unordered_before_seq: int | UnsetType = UNSET
+    """The partition's next fact when the sender found no order of the ticket types that get new pools."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -65,10 +65,10 @@ from veltrix.domain.slots.spanning import (
     with_earlier_start,
 )
 from veltrix.domain.slots.timetable import moved_rows
+from veltrix.domain.validation.changes import check_change, newly_limited_types
 from veltrix.domain.validation.event import (
     Fault,
     check_booked_slots,
-    check_change,
     check_entered_draw,
     check_period,
     check_sold_days,
@@ -110,13 +110,14 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         body.rescheduling and _has_only_automatic_change(event, body.if_version)
     ):
         return _version_conflict(event, body.if_version)
+    if body.unordered_before_seq not in (UNSET, context.state.next_seq) and has_registrations(context):
+        return refused(Refusal.VERSION_CONFLICT, "tickets may have been ordered in the meantime")
     if spec.full_refund is not None and not spec.full_refund.before_ms:
         # A new offer of full refunds has no cutoff yet. It covers everybody who has registered by now.
         spec = replace(spec, full_refund=replace(spec.full_refund, before_ms=context.now_ms))
     spec = _with_day_limits(context, _with_draw_protocol(context, spec, event.spec.draw))
     if context.has(Fix.WITHDRAWN_CATEGORIES):
-        ticket_types = (replace(kind, withdrawn=_is_withdrawn(context, kind)) for kind in spec.categories)
-        spec = replace(spec, categories=tuple(ticket_types))
+        spec = _with_withdrawals(context, spec)
     changed_fields = _changed_fields(event.spec, spec)
     revives_ended_event = body.rescheduling and (_has_just_ended(context) or _is_ended_pass_sale(context))
     if not revives_ended_event and (refusal := finished_refusal(event)):
@@ -124,7 +125,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
             return refusal
         # Archiving keeps `changed_ms`, which is the time of cancellation.
         after = replace(event, spec=spec, version=event.version + 1)
-    elif faults := change_faults(context, spec):
+    elif faults := change_faults(context, spec, may_add_pools=body.unordered_before_seq is not UNSET):
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     else:
         after = _with_announced_spec(context, spec, body.note, silent=bool(body.silent))
@@ -217,6 +218,13 @@ def spec_covering_slots(context: Context, spec: EventSpec) -> EventSpec:
     return extended_to_last_slot(spec) if context.has(Fix.RESCHEDULING) else spec
 
 
+def _with_withdrawals(context: Context, spec: EventSpec) -> EventSpec:
+    ticket_types = (
+        replace(ticket_type, withdrawn=_is_withdrawn(context, ticket_type)) for ticket_type in spec.categories
+    )
+    return replace(spec, categories=tuple(ticket_types))
+
+
 def _is_withdrawn(context: Context, ticket_type: TicketType) -> bool:
     """Whether this change or an earlier one ended the ticket type's sale before its planned time.
 
@@ -307,7 +315,7 @@ def _fitted_to_slots(context: Context, spec: EventSpec) -> tuple[EventSpec, tupl
     return spec, tuple(chosen[key] for key, period in periods_of(spec).items() if period != chosen[key])
 
 
-def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
+def change_faults(context: Context, spec: EventSpec, *, may_add_pools: bool) -> list[Fault]:
     """Return the validation errors that forbid changing the event's settings to `spec`."""
     event = context.event
     faults = check_change(
@@ -315,6 +323,7 @@ def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
         spec,
         published=event.status is not EventStatus.DRAFT,
         max_pools=_max_pools_per_ticket_type(context),
+        unordered=newly_limited_types(event, spec) if may_add_pools else (),
     )
     taken_by_pool = {key: pool.taken for key, pool in context.event_state.pools.items()}
     if not faults and context.envelope.actor is not Actor.SYSTEM:

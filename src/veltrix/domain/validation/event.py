@@ -83,50 +83,6 @@ def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_CATEGORY_MAX) 
     ]
 
 
-def check_change(
-    old: EventSpec, new: EventSpec, *, published: bool, max_pools: int = limits.POOLS_PER_CATEGORY_MAX
-) -> list[Fault]:
-    """Return the faults of changing `old` into `new`.
-
-    Ticket types, pools and slots cannot be removed from a published event.
-    """
-    faults = check_spec(new, max_pools)
-    if new.form.version < old.form.version:
-        faults.append(Fault("form.version", "form_version_low", {"least": old.form.version}))
-    if new.form.questions != old.form.questions and new.form.version == old.form.version:
-        faults.append(Fault("form.version", "form_version_same", {"least": old.form.version + 1}))
-    if new.slug != old.slug:
-        faults.append(Fault("slug", "slug_fixed", {"given": old.slug}))
-    if not published:
-        return faults
-    new_rows = {row.key: row for row in new.slot_rows}
-    for row in old.slot_rows:
-        new_row = new_rows.get(row.key)
-        if new_row is None or new_row.count < row.count or new.is_addon_row(new_row) != old.is_addon_row(row):
-            faults.append(Fault("programme", "slots_missing", {"given": row.key}))
-    new_pool_keys = {pool.key for pool in new.pools}
-    faults.extend(
-        Fault("pools", "pool_missing", {"given": pool.key})
-        for pool in old.pools
-        if pool.key not in new_pool_keys
-    )
-    for old_type in old.categories:
-        new_type = new.ticket_type(old_type.key)
-        if new_type is None:
-            faults.append(Fault("categories", "category_missing", {"given": old_type.key}))
-            continue
-        if new_type.pools != old_type.pools:
-            faults.append(Fault(f"categories.{old_type.key}.pools", "pools_fixed"))
-        if (new_type.addon_to is None) != (old_type.addon_to is None):
-            faults.append(Fault(f"categories.{old_type.key}.addon_to", "published_fixed"))
-        faults.extend(
-            Fault(f"categories.{old_type.key}.{name}", "published_fixed")
-            for name in ("currency", "card", "admits")
-            if getattr(new_type, name) != getattr(old_type, name)
-        )
-    return faults
-
-
 def _check_text(path: str, text: Text, maximum: int) -> Iterator[Fault]:
     if not text.values:
         yield Fault(path, "no_text")

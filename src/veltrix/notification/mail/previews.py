@@ -74,6 +74,7 @@ _SAMPLE_REGISTRATION_ID: Final = "reg_00000000000000000000000000000000"
 _SAMPLE_EVENT_ID: Final = "evt_00000000000000000000000000000000"
 _SAMPLE_SIGNER: Final = Signer(b"a key that opens no door at all.")
 _SAMPLE_TICKET_CODE: Final = _SAMPLE_SIGNER.ticket(_SAMPLE_EVENT_ID, seat=1, holder=1)
+_SAMPLE_ADDRESS: Final = "alex@sample.example"
 _SAMPLE_TIME_MS: Final = 1_900_000_000_000
 _compile_cached = lru_cache(limits.MESSAGES_CACHED)(CustomText)
 
@@ -123,7 +124,7 @@ class TemplatePreviews:
 
     def preview(self, draft: Draft, event: Event | None, branding: Branding = NO_BRANDING) -> MailPreview:
         """Render a draft for a sample recipient, and return its subject, plain text and HTML."""
-        return _parse_preview(self.mail(draft, event, "alex@sample.example", "ntc_sample", branding))
+        return _parse_preview(self.mail(draft, event, _SAMPLE_ADDRESS, "ntc_sample", branding))
 
     def message_faults(self, draft: Draft) -> list[Fault]:
         """Return the faults in a message's language and the first fault in its text."""
@@ -159,7 +160,7 @@ class TemplatePreviews:
             created_ms=_SAMPLE_TIME_MS,
         )
         fact = Fact(FactKind.REGISTRATION_CHANGED, event.id, event.organizer)
-        person = Person(reader.name, reader.email, reader.locale)
+        person = Person(reader.name, reader.email or _SAMPLE_ADDRESS, reader.locale)
         data = NoticeData(notice, notice.seq, fact, registration, registration.box, event, person)
         renderer = Renderer(
             self.sender,

@@ -2,11 +2,14 @@
 
 Each person's part is encrypted under the key of the payload that it comes from, so an erasure ends both.
 Texts are stored, so a change of their content or of `search_key` needs a migration that removes them.
+
+A mark is a line that is matched exactly. Its letters are capitals, which no folded word of a query has.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -30,6 +33,7 @@ from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
 from veltrix.schemas.personal_data import decrypt_or_log, personal_payloads
 
+_KEY: Final = re.compile(r"[\w.-]{1,64}", re.ASCII)
 _PURPOSE: Final = "search"
 """Authenticated with each part, because notes and other records use the same key."""
 
@@ -37,6 +41,8 @@ _PURPOSE: Final = "search"
 def search_text(order: Registration, data: PersonalData | None = None) -> SearchText:
     # A search for a ticket code is rewritten to "#42#". The marks keep it from matching ticket 142.
     words = [f"#{number}#" for number in order.item_numbers()]
+    if order.invoices:
+        words += [invoice_mark(invoice.name) for invoice in order.invoices]
     if data:
         words += [_words_of(person) for person in (data.person, *data.seats.values()) if person]
     codes = ["", order.id]
@@ -51,6 +57,14 @@ def search_text(order: Registration, data: PersonalData | None = None) -> Search
 def seat_line(seat: str) -> str:
     """Normalize a seat, such as `E/9` or `Stalls/E/9`, or a row, such as `E/`."""
     return f"/{seat.replace(TABLE_MARK, '').casefold()}\n"
+
+
+def invoice_mark(number: str) -> str:
+    return f"\t{''.join(filter(str.isalnum, number)).upper()}\t"
+
+
+def answer_mark(question: str, answer: str) -> str:
+    return f"\t{question}\t{answer}\t".upper()
 
 
 def spellings(texts: Iterable[str]) -> str:
@@ -69,7 +83,7 @@ async def encrypt_texts(vault: Vault, entropy: Entropy, orders: Sequence[Registr
                 encrypted = encrypt_secret(words, keys[payload.key_id], nonce, _PURPOSE, order.id)
             yield payload.key_id, encrypted
 
-    return [StoredText(search_text(order), list(parts(order))) for order in orders]
+    return [StoredText(search_text(order), list(parts(order)), has_marks=True) for order in orders]
 
 
 async def decrypt_texts(vault: Vault, stored: Sequence[StoredText]) -> dict[str, SearchText]:
@@ -95,9 +109,19 @@ def _words_of(person: Person) -> str:
     texts = [person.name, person.email, *person.metadata.values()]
     for attendee in filter(None, person.attendees):
         texts += attendee.name, attendee.email or ""
+    marks: list[str] = []
     for answers in filter(None, (person.answers, *person.seat_answers)):
         texts += map(_answer_text, answers.values())
-    return spellings(texts)
+        marks += _answer_marks(answers)
+    return "\n".join((spellings(texts), *marks))
+
+
+def _answer_marks(answers: Mapping[str, Answer]) -> Iterator[str]:
+    """Yield a mark for whatever may be the key of a choice or a country."""
+    for question, answer in answers.items():
+        for value in answer if isinstance(answer, list) else (answer,):
+            if isinstance(value, str) and _KEY.fullmatch(value):
+                yield answer_mark(question, value)
 
 
 def _answer_text(answer: Answer) -> str:

@@ -542,7 +542,9 @@ class Features:
     def _build_copier(self, base: Foundation) -> RecordCopier:
         ports = base.ports
         self.messages = message_sender(base, self.jobs.runner)
-        self.print_designs = PrintDesigns(ports.documents, ports.clock, ports.entropy, base.signer)
+        self.print_designs = PrintDesigns(
+            ports.documents, ports.clock, ports.entropy, base.signer, base.submitter.gateway
+        )
         return RecordCopier(ports.clock, base.event_cache, self.messages, self.print_designs)
 
     def _build_rescheduling(self, base: Foundation) -> RescheduleOperations:

@@ -56,7 +56,7 @@ async def test_seller_details_and_legal_texts_are_saved_in_one_dialog():
         for mistake in ({"contact": "nobody"}, {"privacy": "ftp://ours"}):
             page = await ada.send(fields | mistake, path)
             assert re.findall(r'name="(\w+)"[^>]*aria-invalid="true"', page) == list(mistake)
-            assert all(text in page for text in (fields | mistake).values())
+            assert all(text.replace("\r\n", "\n") in page for text in (fields | mistake).values())
         await ada.send(fields, path)
         assert ada.page.url.path == event
         texts = (await platform.organizer.get("/v1/legal-texts")).json()

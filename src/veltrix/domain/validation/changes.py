@@ -1,0 +1,73 @@
+"""Validates a change of an event's settings against the settings that it replaces."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import Event, EventSpec
+from veltrix.domain.events.faults import Fault
+from veltrix.domain.validation.event import check_spec
+
+
+def newly_limited_types(event: Event, new: EventSpec) -> list[str]:
+    """Return the ticket types that keep their pools and get new ones. A draw's proof needs fixed pools."""
+    if event.draw is not None:
+        return []
+    old_pools = {pool.key for pool in event.spec.pools}
+    return [
+        old_type.key
+        for old_type in event.spec.categories
+        if (new_type := new.ticket_type(old_type.key))
+        and old_pools.intersection(new_type.pools) == set(old_type.pools) != set(new_type.pools)
+    ]
+
+
+def check_change(
+    old: EventSpec,
+    new: EventSpec,
+    *,
+    published: bool,
+    max_pools: int = limits.POOLS_PER_CATEGORY_MAX,
+    unordered: Collection[str] = (),
+) -> list[Fault]:
+    """Return the faults of changing `old` into `new`.
+
+    Ticket types, pools and slots cannot be removed from a published event. Only the `unordered` ticket types
+    can get other pools, because a pool counts a ticket when it is ordered.
+    """
+    faults = check_spec(new, max_pools)
+    if new.form.version < old.form.version:
+        faults.append(Fault("form.version", "form_version_low", {"least": old.form.version}))
+    if new.form.questions != old.form.questions and new.form.version == old.form.version:
+        faults.append(Fault("form.version", "form_version_same", {"least": old.form.version + 1}))
+    if new.slug != old.slug:
+        faults.append(Fault("slug", "slug_fixed", {"given": old.slug}))
+    if not published:
+        return faults
+    new_rows = {row.key: row for row in new.slot_rows}
+    for row in old.slot_rows:
+        new_row = new_rows.get(row.key)
+        if new_row is None or new_row.count < row.count or new.is_addon_row(new_row) != old.is_addon_row(row):
+            faults.append(Fault("programme", "slots_missing", {"given": row.key}))
+    new_pool_keys = {pool.key for pool in new.pools}
+    faults.extend(
+        Fault("pools", "pool_missing", {"given": pool.key})
+        for pool in old.pools
+        if pool.key not in new_pool_keys
+    )
+    for old_type in old.categories:
+        new_type = new.ticket_type(old_type.key)
+        if new_type is None:
+            faults.append(Fault("categories", "category_missing", {"given": old_type.key}))
+            continue
+        if new_type.pools != old_type.pools and old_type.key not in unordered:
+            faults.append(Fault(f"categories.{old_type.key}.pools", "pools_fixed"))
+        if (new_type.addon_to is None) != (old_type.addon_to is None):
+            faults.append(Fault(f"categories.{old_type.key}.addon_to", "published_fixed"))
+        faults.extend(
+            Fault(f"categories.{old_type.key}.{name}", "published_fixed")
+            for name in ("currency", "card", "admits")
+            if getattr(new_type, name) != getattr(old_type, name)
+        )
+    return faults

@@ -1,0 +1,53 @@
+"""A ticket type without orders can get a new pool after its event has opened."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.domain.partition import event_spec, make_ticket_type, partition_with_rules
+from tests.support.platform import EVENT, order_body, running_platform
+from veltrix.domain.commands import ChangeEvent
+from veltrix.domain.events.event import PoolSpec
+from veltrix.domain.outcomes import Refusal
+
+
+@pytest.mark.parametrize(
+    ("ordered", "pools", "is_accepted"),
+    [
+        ([], ["main", "own"], True),
+        (["vip"], ["main", "own"], True),
+        (["std"], ["main", "own"], False),
+        (["vip", "std"], ["main", "own"], False),  # the second order waits
+        ([], ["own"], False),
+    ],
+)
+async def test_only_an_unordered_type_gets_another_pool(ordered, pools, is_accepted):
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        for category in ordered:
+            (await platform.register(event, order_body(category, 2, category))).raise_for_status()
+        standard, vip = EVENT["categories"]
+        patch = {
+            "pools": [*EVENT["pools"], {"key": "own", "capacity": 1}],
+            "categories": [standard | {"pools": pools}, vip | {"pools": ["main"]}],
+        }
+        response = await platform.organizer.patch(f"/v1/events/{event}", json=patch)
+        assert response.is_success if is_accepted else "fixed once published" in response.text
+
+
+@pytest.mark.parametrize(
+    ("rules", "is_overtaken", "refusal"),
+    [(15, False, None), (15, True, Refusal.VERSION_CONFLICT), (14, False, Refusal.INVALID_CHANGE)],
+)
+def test_the_rules_refuse_a_limit_that_an_order_has_overtaken(rules, is_overtaken, refusal):
+    partition, spec = partition_with_rules(rules), event_spec()
+    event = partition.create(spec)
+    limited = replace(
+        spec, pools=(*spec.pools, PoolSpec("own", 1)), categories=(make_ticket_type("std", "main", "own"),)
+    )
+    change = ChangeEvent(
+        limited, partition.event(event).version, unordered_before_seq=partition.state.next_seq
+    )
+    if is_overtaken:
+        partition.registered(event, "std")
+    assert partition.submit(change, event).decision.refusal is refusal
