@@ -109,6 +109,14 @@ class Spool:
             self._write_task = None
 
 
+async def read_saved_mail(directory: Path, notice: str) -> bytes | None:
+    """Return a notice's mail, or None if its file is missing or unreadable."""
+    if _FILE_NAME.fullmatch(notice):
+        with suppress(OSError):
+            return await asyncio.to_thread((directory / f"{notice}{SUFFIX}").read_bytes)
+    return None
+
+
 def _write_group(directory: str, mails: Sequence[tuple[str, bytes]], sync: bool) -> list[Attempt]:
     """Write these files. With `sync` they are all on the disk when this returns."""
     open_files: list[tuple[int, str, str]] = []

@@ -28,6 +28,7 @@ from veltrix.ports.vault import Vault
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.mail_accounts import MailAccountStore
 from veltrix.records.message_barriers import MessageBarrierStore
+from veltrix.records.presentations import PresentationStore
 from veltrix.records.withheld_mails import WithheldMailStore
 
 
@@ -78,6 +79,7 @@ def build_notification_service(
         settings=notification_config(config, port, ports.signer),
         stores=notification_stores_of(config, ports.notification_settings, ports.notices, accounts, stack),
         brandings=brandings,
+        presentations=PresentationStore(ports.documents, ports.signer, ports.entropy, ports.clock),
         attachments=attachments,
         withheld=WithheldMailStore(ports.documents, ports.signer, ports.entropy),
         barriers=MessageBarrierStore(ports.documents, ports.signer, ports.entropy, ports.clock),

@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from email.utils import parseaddr
 from functools import lru_cache, partial
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from veltrix import __version__
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.adapters.smtp import Security, SmtpChannel
-from veltrix.adapters.spool import Spool
+from veltrix.adapters.spool import Spool, read_saved_mail
 from veltrix.adapters.system import SystemClock
 from veltrix.adapters.wallets.apple import ApplePushes
 from veltrix.adapters.wallets.google import GoogleObjects
 from veltrix.adapters.webhook.microsoft import MicrosoftTokens
 from veltrix.commands.settings import Settings
 from veltrix.config import Config
+from veltrix.config.model import is_loopback
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.protocol import QUICKNET
@@ -68,7 +70,6 @@ def registration_settings(
     `halted` maps each log partition that accepts no commands to the reason. `log_problem` returns why the
     command log cannot be written, or "". `diagnose` lists the current problems for /readyz.
     """
-    http, imports = config.http, config.imports
     apple, google = wallet_pass_builders(config)
     apple_client, google_client = _wallet_update_clients(config, apple)
 
@@ -79,25 +80,26 @@ def registration_settings(
         return metrics.page(accept)
 
     return Settings(
-        base_url=http.url(port),
+        base_url=config.http.url(port),
         version=__version__,
-        start_page=http.start_page,
-        trusted_proxies=http.trusted_proxies,
+        start_page=config.http.start_page,
+        trusted_proxies=config.http.trusted_proxies,
         private_domains=_private_domains(config),
-        body_max_bytes=http.body_max_bytes,
+        body_max_bytes=config.http.body_max_bytes,
         mail_leaves=config.notification.channel != "spool",  # the spool only writes mails to files
+        read_saved_mail=saved_mail_reader(config, port),
         limit_per_recipient=config.notification.limit_per_recipient,
         invitations_per_day=config.notification.invitations_per_day,
-        wait_default_s=http.wait_default_s,
-        held_requests_max=http.held_requests_max,
-        stream_clients_max=http.streams_max,
+        wait_default_s=config.http.wait_default_s,
+        held_requests_max=config.http.held_requests_max,
+        stream_clients_max=config.http.streams_max,
         undecided_max=config.log.undecided_max,
-        rate_per_address_per_s=http.rate_per_address,
-        rate_burst_per_address=http.rate_burst,
-        import_max_bytes=imports.body_max_bytes,
-        answer_files_max_bytes=http.answer_files_max_bytes,
-        import_max_rows=imports.rows_max,
-        import_in_flight=imports.in_flight,
+        rate_per_address_per_s=config.http.rate_per_address,
+        rate_burst_per_address=config.http.rate_burst,
+        import_max_bytes=config.imports.body_max_bytes,
+        answer_files_max_bytes=config.http.answer_files_max_bytes,
+        import_max_rows=config.imports.rows_max,
+        import_in_flight=config.imports.in_flight,
         apple_passes=apple,
         google_passes=google,
         pass_pushes=apple_client,
@@ -229,6 +231,14 @@ def payment_providers_of(config: Config, metrics: Metrics | None = None) -> dict
         "stripe": Stripe(config.payments.stripe_url, metrics, route_of(config)),
         "mollie": Mollie(config.payments.mollie_url, metrics, route_of(config)),
     }
+
+
+def saved_mail_reader(config: Config, port: int) -> Callable[[str], Awaitable[bytes | None]] | None:
+    """Return a reader of the spool for somebody who tries Veltrix on their own machine, or else None."""
+    is_local = is_loopback(urlsplit(config.http.url(port)).hostname or "")
+    if is_local and config.notification.channel == "spool":
+        return partial(read_saved_mail, config.notification.spool_directory)
+    return None
 
 
 def mail_transport_of(config: Config) -> MailTransport:

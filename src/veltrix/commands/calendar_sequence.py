@@ -15,8 +15,8 @@ from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.domain.slots.schedule import party_schedule
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.ical import calendar_periods
-from veltrix.formatting.venues import join_url_for
 from veltrix.ports.notification.previews import CalendarEntry
+from veltrix.ports.presentation import Presentation
 from veltrix.ports.queries import Queries
 
 
@@ -30,13 +30,18 @@ async def latest_sequence(queries: Queries, cached_event: CachedEvent) -> int:
 
 
 def calendar_entries(
-    event: Event, registration: Registration, ticket_number: int | None, person: Person | None, sequence: int
+    event: Event,
+    registration: Registration,
+    ticket_number: int | None,
+    person: Person | None,
+    sequence: int,
+    presentation: Presentation,
 ) -> list[CalendarEntry]:
     """Return an entry for each day and slot of one ticket, or else of the whole order."""
     uid, sequence = entry_identity(registration.id, ticket_number, person, sequence)
     schedule = party_schedule(event.spec, registration, [ticket_number] if ticket_number else ())
     is_void = event.status is EventStatus.CANCELLED or registration.status not in ACTIVE
-    join_url = join_url_for(event, registration)
+    join_url = presentation.for_holder(event, registration, ticket_number).join_url
     return [
         CalendarEntry(replace(event, spec=spec), period_uid, sequence, is_void or is_cancelled, join_url)
         for period_uid, spec, is_cancelled in calendar_periods(event.spec, uid, schedule)

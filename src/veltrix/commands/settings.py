@@ -29,6 +29,8 @@ class Settings:
     body_max_bytes: int = limits.BODY_MAX_BYTES
     mail_leaves: bool = True
     """Whether mails are sent, and not only written to files."""
+    read_saved_mail: Callable[[str], Awaitable[bytes | None]] | None = None
+    """Reads a notice's mail. Set only if mails are files and the public address is a loopback address."""
     limit_per_recipient: bool = False
     """Whether to limit the mails that visitors can cause to one mailbox (see `mail_limit.py`).
 

@@ -43,6 +43,14 @@ class EventCard(NamedTuple):
     dates: Sequence[ListedDate] = ()
     """The dates listed one by one, if they cannot be grouped in `months`."""
 
+    @property
+    def venue_name(self) -> str:
+        return self.venue.partition(", ")[0]
+
+    @property
+    def venue_address(self) -> str:
+        return self.venue.partition(", ")[2]
+
 
 def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bool = False) -> EventCard:
     """Return the card of one event. An event that sells passes is shown without a time."""

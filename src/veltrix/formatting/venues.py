@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
+from veltrix.domain.events.event import Event, EventSpec, Text
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.statement import unpaid_minor
 from veltrix.texts import texts
@@ -32,18 +32,8 @@ class Attendance(StrEnum):
     HYBRID = "Mixed"
 
 
-def join_url_for(event: Event, registration: Registration, seat: int | None = None) -> str:
-    """Return the join link if the registration, or its ticket number `seat`, may have it. Passes get none."""
-    spec = event.spec
-    if seat is not None and all(ticket.number != seat for ticket in registration.tickets()):
-        return ""
-    if spec.join_url is None or spec.sells_passes or event.status is EventStatus.CANCELLED:
-        return ""
-    return spec.join_url if may_join(event, registration) else ""
-
-
 def may_join(event: Event, registration: Registration) -> bool:
-    """Whether the registration's tickets entitle it to the join link.
+    """Whether the registration's tickets entitle it to the join link and to instructions.
 
     Test orders and unpaid public orders for payment at the door do not, because anybody can place them for
     free.

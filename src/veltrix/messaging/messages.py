@@ -53,6 +53,7 @@ from veltrix.ports.notification.previews import MailPreview, Previews, Reader
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.brandings import BrandingStore
+from veltrix.records.presentations import PresentationStore
 from veltrix.records.store import Record
 from veltrix.registrations.selections import needs_journal_rules, people_query
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -93,6 +94,7 @@ class MessageTestBody(msgspec.Struct, forbid_unknown_fields=True):
 
     texts: Texts
     email: Annotated[str, Meta(min_length=3, max_length=limits.EMAIL_MAX_CHARS, examples=["me@example.org"])]
+    earlier: Annotated[list[str], Meta(max_length=limits.EARLIER_EVENTS_MAX)] = []
 
 
 class MessagePreview(msgspec.Struct):
@@ -114,6 +116,7 @@ class MessageOperations:
         links: Links,
         submitter: CommandSubmitter,
         brandings: BrandingStore,
+        presentations: PresentationStore,
         notification: NotificationPorts,
         previews: Previews,
         people: PeopleSearch,
@@ -124,6 +127,7 @@ class MessageOperations:
         self._links = links
         self._submitter = submitter
         self._brandings = brandings
+        self._presentations = presentations
         self._notification = notification
         self._previews = previews
         self._people = people
@@ -354,9 +358,10 @@ class MessageOperations:
         )
         idempotency_id = request_id(event.organizer, request_identity)
         branding = await self._brandings.find(event.organizer, event.id)
-        mail = self._previews.mail(
-            message_drafts(body.texts)[0], event, recipient, idempotency_id.replace("cmd_", "tst_"), branding
-        )
+        draft = message_drafts(body.texts)[0]
+        if body.earlier:
+            draft = draft_for_past_attendees(event, self._links.event_page(event.id), draft)
+        mail = self._previews.mail(draft, event, recipient, idempotency_id.replace("cmd_", "tst_"), branding)
         action_number = await send_test_mail(
             self._ports.clock,
             self._links.signer,
@@ -383,7 +388,10 @@ class MessageOperations:
             raise Problem("person_erased")
         reader = Reader(decrypted.person.name, decrypted.person.email, decrypted.person.locale)
         branding = await self._brandings.find(event.organizer, event.id)
-        return self._previews.message(message_drafts(body.texts), event, registration, reader, branding)
+        presentation = await self._presentations.find(event)
+        return self._previews.message(
+            message_drafts(body.texts), event, registration, reader, branding, presentation
+        )
 
     async def _validate_and_schedule(
         self, request: HttpRequest, cached_event: CachedEvent, message_id: str, message: Message

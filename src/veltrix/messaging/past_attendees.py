@@ -198,7 +198,7 @@ def draft_for_past_attendees(event: Event, url: str, draft: Draft) -> Draft:
 
     Each mail is rendered for the recipient's past registration, where `{{ title }}` would name the past
     event. The variables about the new event are therefore filled in now, while others, such as `{{ name }}`,
-    remain. A footer explains why the recipient gets the mail.
+    remain. A button leads to the event, and a footer explains why the recipient gets the mail.
     """
     spec = event.spec
     language = language_of(draft.locale, "en")
@@ -221,5 +221,6 @@ def draft_for_past_attendees(event: Event, url: str, draft: Draft) -> Draft:
         )
 
     footer = as_message_template(texts(language, "console")["news"]["footer"])
-    text = f"{fill_variables(draft.text).rstrip()}\n\n--\n{footer}\n"
+    button = f"[{texts(language, 'mails')['links']['show_event']}]({url})"
+    text = f"{fill_variables(draft.text).rstrip()}\n\n{button}\n\n--\n{footer}\n"
     return replace(draft, subject=fill_variables(draft.subject), text=text)

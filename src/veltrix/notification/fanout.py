@@ -13,10 +13,17 @@ from dataclasses import dataclass, field
 from veltrix.domain import limits
 from veltrix.domain.facts import Fact
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import all_addressees, changes_only_join_url, existed_at_change, is_in_fan_out
+from veltrix.domain.notices import (
+    Addressee,
+    all_addressees,
+    changes_only_join_url,
+    existed_at_change,
+    is_in_fan_out,
+)
 from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.venues import may_join
 from veltrix.notification.metrics import NotificationMetrics
+from veltrix.notification.notice_data import own_seats
 from veltrix.notification.planner import NoticeMaker
 from veltrix.notification.previous_holders import payers_of_cancelled_event
 from veltrix.notification.wait import wait_for_wakeup
@@ -24,6 +31,7 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Fenced, PortError, Unavailable
 from veltrix.ports.notification.message_barriers import MessageBarriers
 from veltrix.ports.notification.notices import FanOut, Notice, Notices
+from veltrix.ports.presentation import Presentations
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.simulated import buggify, sometimes
 
@@ -43,6 +51,7 @@ class FanOuts:
     wake_dispatcher: Callable[[], None]
     throttle: Callable[[], Awaitable[None]]
     barriers: MessageBarriers | None = None
+    presentations: Presentations | None = None
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
 
@@ -103,7 +112,11 @@ class FanOuts:
         notices: list[Notice] = []
         for registration in page:
             if existed_at_change(registration, numbered_fact) and _concerns(numbered_fact.fact, registration):
-                addressees = all_addressees(registration, NoticeKind(job.kind))
+                addressees = [
+                    addressee
+                    for addressee in all_addressees(registration, NoticeKind(job.kind))
+                    if await self._is_told(numbered_fact.fact, addressee)
+                ]
                 if job.kind == NoticeKind.EVENT_CANCELLED:
                     addressees += await payers_of_cancelled_event(
                         self.queries, numbered_fact.fact, registration
@@ -119,6 +132,15 @@ class FanOuts:
             self.metrics.planned(job.kind, len(notices))
             self.wake_dispatcher()
         return True
+
+    async def _is_told(self, fact: Fact, addressee: Addressee) -> bool:
+        """A new link to join is announced only to the people who get the link."""
+        event, order = fact.event_after, addressee.registration
+        if not (self.presentations and event and event.spec.join_url and changes_only_join_url(fact)):
+            return True
+        is_contact = addressee.key_id == order.box.key_id
+        seats = None if is_contact else own_seats(order, addressee.key_id, addressee.recipient)
+        return bool((await self.presentations.find(event)).for_holder(event, order, seats).join_url)
 
 
 def _concerns(fact: Fact, registration: Registration) -> bool:

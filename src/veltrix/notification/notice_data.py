@@ -16,7 +16,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from cachetools import LRUCache
 from msgspec import UNSET
 
 from veltrix.domain import limits
@@ -50,6 +49,7 @@ from veltrix.domain.rescheduling import rescheduled_order
 from veltrix.domain.statement import holder_statement, statement_of
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.formatting.email_addresses import same_email
+from veltrix.notification.caches import NoticeEvents, RecentFacts
 from veltrix.notification.offer_limit import OfferLimit
 from veltrix.notification.previous_holders import find_previous_holder
 from veltrix.notification.sender import NoMessage
@@ -61,8 +61,8 @@ from veltrix.ports.notification.notices import (
     NoticeStatus,
 )
 from veltrix.ports.notification.withheld_mails import WithheldMails
+from veltrix.ports.presentation import NO_HOLDER, NO_PRESENTATION, HolderDetails, Presentation, Presentations
 from veltrix.ports.queries import Queries
-from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
 _SCHEDULE_KINDS = (
@@ -113,6 +113,7 @@ class NoticeData:
     """Whether the recipient no longer has the multi-visit pass that they booked with."""
     skipped_ticket_numbers: int = 0
     """How many ticket numbers were skipped by restores from backup."""
+    presentation: Presentation = NO_PRESENTATION
 
     @property
     def is_for_attendee(self) -> bool:
@@ -120,69 +121,24 @@ class NoticeData:
         # `registration.box` is the encrypted personal data of the registration's contact.
         return self.previous_holder is None and self.payload is not self.registration.box
 
-
-class RecentFacts:
-    """A cache of the facts of recently planned notices, which the dispatcher usually needs next.
-
-    Reading an entry removes it. A full cache evicts its oldest entry, whose fact is then read from the
-    ledger.
-    """
-
-    def __init__(self, max_size: int = limits.NOTICE_RECENT_MAX) -> None:
-        self._cache: LRUCache[str, NumberedFact] = LRUCache(max_size)
-
-    def put(self, notice: str, numbered: NumberedFact) -> None:
-        self._cache[notice] = numbered
-
-    def take(self, notice: str) -> NumberedFact | None:
-        """Remove and return a notice's cached fact, if any."""
-        return self._cache.pop(notice, None)
+    def holder_details(self) -> HolderDetails:
+        if self.previous_holder is not None:
+            return NO_HOLDER
+        seats = (
+            own_seats(self.registration, self.payload.key_id, self.notice.recipient)
+            if self.is_for_attendee
+            else None
+        )
+        return self.presentation.for_holder(self.event, self.registration, seats, (self.person.locale,))
 
 
-@dataclass(slots=True)
-class NoticeEvents:
-    """A cache of events. Entries expire after `limits.EVENT_FRESH_S`, and facts update them sooner."""
-
-    queries: Queries
-    clock: Clock
-    _cache: dict[str, tuple[Event, float]] = field(default_factory=dict)
-    """Each event with the monotonic time at which it was cached, by event id."""
-    _skipped_ticket_numbers: dict[str, int] = field(default_factory=dict)
-
-    def put(self, event: Event) -> None:
-        """Keep an event, unless a newer version is known."""
-        cached = self._cache.get(event.id)
-        if cached is not None and cached[0].version > event.version:
-            return
-        self._keep(event)
-
-    async def get(self, event: str) -> Event | None:
-        """The event, or None if the ledger has none of that id."""
-        cached = self._cache.get(event)
-        was_loaded = event in self._skipped_ticket_numbers
-        if cached is not None and was_loaded and self.clock.monotonic_s() - cached[1] < limits.EVENT_FRESH_S:
-            return cached[0]
-        view = await self.queries.event(event)
-        if view is None:
-            return None
-        self.put(view.event)
-        self._skipped_ticket_numbers[event] = view.counters.seats_skipped
-        return self._cache[event][0]  # a fact may have had a newer version, also during the read
-
-    def skipped_ticket_numbers(self, event: str) -> int:
-        """Return how many ticket numbers were skipped by restores from backup.
-
-        Call `get` for the event first.
-        """
-        return self._skipped_ticket_numbers.get(event, 0)
-
-    def _keep(self, event: Event) -> None:
-        self._cache.pop(event.id, None)
-        if len(self._cache) >= limits.EVENTS_CACHED:
-            oldest = next(iter(self._cache))
-            del self._cache[oldest]
-            self._skipped_ticket_numbers.pop(oldest, None)
-        self._cache[event.id] = (event, self.clock.monotonic_s())
+def own_seats(registration: Registration, key_id: str, recipient: str | None) -> list[int]:
+    """Return the numbers of an attendee's tickets in somebody else's registration."""
+    return [
+        ticket.number
+        for ticket in registration.guests()
+        if ticket.person == recipient or (ticket.box and ticket.box.key_id == key_id)
+    ]
 
 
 @dataclass(slots=True)
@@ -217,6 +173,7 @@ class NoticeDataLoader:
     events: NoticeEvents
     recent: RecentFacts
     withheld: WithheldMails | None = None
+    presentations: Presentations | None = None
     _offers: OfferLimit = field(default_factory=OfferLimit)
 
     async def load(self, claimed: Sequence[ClaimedNotice]) -> list[NoticeData | NoMessage]:
@@ -249,6 +206,8 @@ class NoticeDataLoader:
         messages = [data for data in loaded if isinstance(data, NoticeData)]
         await self._add_earlier_registrations(messages)
         for message in messages:
+            if self.presentations is not None:
+                message.presentation = await self.presentations.find(message.event)
             message.skipped_ticket_numbers = self.events.skipped_ticket_numbers(message.event.id)
             if message.registration.visit is not UNSET:
                 message.pass_is_gone = await self._is_pass_gone(

@@ -37,10 +37,10 @@ from veltrix.domain.notices import (
 )
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules_versions import Since
+from veltrix.notification.caches import NoticeEvents, RecentFacts
 from veltrix.notification.mail.direct_mails import ids_of_erased_mails
 from veltrix.notification.mail_routing import MailRouter
 from veltrix.notification.metrics import NotificationMetrics
-from veltrix.notification.notice_data import NoticeEvents, RecentFacts
 from veltrix.notification.previous_holders import previous_holder_addressees
 from veltrix.notification.wait import wait_for_wakeup
 from veltrix.notification.webhook_sender import Subscription, WebhookEndpoints

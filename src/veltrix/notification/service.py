@@ -16,6 +16,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from veltrix.domain import limits
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.budgets import MailBudgets
+from veltrix.notification.caches import NoticeEvents, RecentFacts
 from veltrix.notification.channels import all_channels
 from veltrix.notification.circuit_breaker import CircuitBreakers
 from veltrix.notification.config import NotificationConfig
@@ -23,7 +24,7 @@ from veltrix.notification.dispatcher import Dispatcher
 from veltrix.notification.fanout import FanOuts
 from veltrix.notification.mail.built_in_texts import built_in_texts
 from veltrix.notification.metrics import NoMetrics, NotificationMetrics
-from veltrix.notification.notice_data import NoticeDataLoader, NoticeEvents, RecentFacts
+from veltrix.notification.notice_data import NoticeDataLoader
 from veltrix.notification.planner import NoticeMaker, Planner
 from veltrix.notification.planning_horizon import PlanningHorizon
 from veltrix.notification.shared_clock import SharedClock
@@ -37,6 +38,7 @@ from veltrix.ports.notification.channel import MailTransport
 from veltrix.ports.notification.message_barriers import MessageBarriers
 from veltrix.ports.notification.notices import OPEN, Notices
 from veltrix.ports.notification.withheld_mails import WithheldMails
+from veltrix.ports.presentation import Presentations
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock, Entropy
 from veltrix.ports.vault import Vault
@@ -71,6 +73,7 @@ class NotificationService:
         settings: NotificationConfig,
         stores: NotificationStores,
         brandings: Brandings | None = None,
+        presentations: Presentations | None = None,
         attachments: Attachments | None = None,
         withheld: WithheldMails | None = None,
         barriers: MessageBarriers | None = None,
@@ -84,7 +87,7 @@ class NotificationService:
         shared_clock = SharedClock(clock, notices.now_ms)
         recent_facts = RecentFacts()
         events = NoticeEvents(queries, clock)
-        data_loader = NoticeDataLoader(queries, vault, events, recent_facts, withheld)
+        data_loader = NoticeDataLoader(queries, vault, events, recent_facts, withheld, presentations)
         endpoints = WebhookEndpoints(stores.notification_settings, stores.secret_key)
         circuit_breakers = _breakers(stores, shared_clock, settings)
         budgets = MailBudgets(stores, shared_clock, settings.mail_budget)
@@ -100,7 +103,9 @@ class NotificationService:
             horizon=planning_horizon, lease_s=settings.lease_s, base_mail_limit=settings.in_flight,
             tracer=tracer, breakers=circuit_breakers, endpoints=endpoints, budgets=budgets,
         )  # fmt: skip
-        self._fan_outs = FanOuts(queries, notices, notice_maker, metrics, dispatcher.wake, throttle, barriers)
+        self._fan_outs = FanOuts(
+            queries, notices, notice_maker, metrics, dispatcher.wake, throttle, barriers, presentations
+        )
         self._planner = Planner(
             feed, queries, notices, notice_maker, events, metrics, settings.partitions,
             delete_stored_mails=dispatcher.forget, wake_dispatcher=dispatcher.wake,
@@ -108,14 +113,9 @@ class NotificationService:
             endpoints=endpoints, should_yield_to_requests=requests_first,
         )  # fmt: skip
         self._admin_actions = AdminActionRunner(
-            stores.notification_settings,
-            stores.action_executor,
-            shared_clock,
-            dispatcher.wake,
-            tuple(transport.name for transport in mail),
-            queries,
-            stores.router,
-        )
+            stores.notification_settings, stores.action_executor, shared_clock, dispatcher.wake,
+            tuple(transport.name for transport in mail), queries, stores.router,
+        )  # fmt: skip
         self._planning: list[asyncio.Task[None]] = []
         self._dispatching: asyncio.Task[None] | None = None
 

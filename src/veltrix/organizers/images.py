@@ -26,6 +26,7 @@ from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
 from veltrix.ports.system import Clock, Entropy
 from veltrix.records.brandings import BrandingStore, image_path
 from veltrix.records.invoice_keys import invoice_key_records
+from veltrix.records.presentations import PresentationStore
 from veltrix.records.store import RecordStore
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import WEBSITE, BodySchema, Operation, QueryParam
@@ -57,7 +58,7 @@ _ENCODERS: Final[dict[str, Task]] = {"logo": encode_logo, "picture": encode_pict
 _WIDTHS: Final = {"logo": limits.LOGO_MAX_WIDTH, "picture": limits.PICTURE_MAX_PIXELS}
 _USE: Final = QueryParam(
     "use",
-    "`logo` is small and sharp, `picture` is for the event's page.",
+    "`logo` is small and sharp, also for cards; `picture` is for the event's page.",
     {"type": "string", "enum": [*_ENCODERS], "default": "logo"},
 )
 _NAME: Final = re.compile(r"[0-9a-f]{24}-[1-9][0-9]{0,3}x[1-9][0-9]{0,3}\.(png|jpg)", re.ASCII)
@@ -65,7 +66,7 @@ _CONTENT_TYPES: Final = {"png": b"image/png", "jpg": b"image/jpeg"}
 
 
 class ImageOut(msgspec.Struct):
-    """An uploaded image, after re-encoding. `logo` or `picture` of a branding takes its `id`."""
+    """An uploaded image, after re-encoding. A branding or a card takes its `id`."""
 
     id: str
     url: str
@@ -93,11 +94,13 @@ class ImageOperations:
         settings: LiveSettings,
         signer: Signer,
         brandings: BrandingStore,
+        presentations: PresentationStore,
         isolation: Isolation,
     ) -> None:
         self._clock = clock
         self._settings = settings
         self._brandings = brandings
+        self._presentations = presentations
         self._isolation = isolation
         self._decoding_lock = asyncio.Lock()  # two large images at once would not fit into a small server
         self._records = image_records(documents, signer, entropy)
@@ -212,6 +215,7 @@ class ImageOperations:
 
         Logos on invoices do not count: they are kept as long as the invoices. The record of an invoice's
         encryption key has the logo's path in its indexed field `about`, which is how such logos are found.
+        Pictures on cards do not count either.
         """
         names = list[str]()
         async for page in self._records.pages(organizer, size=limits.LOGOS_PER_ORGANIZER_MAX):
@@ -221,4 +225,7 @@ class ImageOperations:
                 for invoice_key in await self._invoice_keys.latest(organizer, list(paths))
             }
             names += [name for path, name in paths.items() if path not in on_invoices]
-        return names
+        if len(names) < limits.LOGOS_PER_ORGANIZER_MAX:
+            return names
+        on_cards = await self._presentations.images(organizer)
+        return [name for name in names if name not in on_cards]

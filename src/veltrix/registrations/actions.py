@@ -54,10 +54,10 @@ from veltrix.domain.rules_versions import Since
 from veltrix.encoding.encryption import Person
 from veltrix.encoding.requested_files import missing_answers
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
-from veltrix.formatting.venues import join_url_for
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.registration import Ports
 from veltrix.records.notes import NoteStore
+from veltrix.records.presentations import PresentationStore
 from veltrix.records.restores import RestoreStore
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.metadata import write_metadata
@@ -243,6 +243,7 @@ class RegistrationOperations:
         booked_occurrences: BookingLookup,
         invoices: OrderInvoices,
         notes: NoteStore,
+        presentations: PresentationStore,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -255,6 +256,7 @@ class RegistrationOperations:
         self._booked_occurrences = booked_occurrences
         self._invoices = invoices
         self._notes = notes
+        self._presentations = presentations
 
     @Operation(
         "GET",
@@ -550,7 +552,9 @@ class RegistrationOperations:
             # An attendee with their own data answers for their ticket, and the contact for everything else.
             if access.link is None or access.seat == (seat if seat in decrypted.seats else None)
         ] or UNSET
-        view.join_url = join_url_for(event, registration, access.seat) or UNSET
+        if event.spec.join_url:
+            presentation = await self._presentations.find_for_page(event)
+            view.join_url = presentation.for_holder(event, registration, access.seat).join_url or UNSET
         if access.link is None and key is not None and registration.former_holders:
             orders = [former.order for former in registration.former_holders]
             people = await previous_holders(self._ports.queries, self._ports.vault, key, registration, orders)
@@ -562,9 +566,7 @@ class RegistrationOperations:
         elif access.link is not None:
             hide_other_attendees(out, decrypted, registration)
             for index, ticket in registration.indexed(registration.tickets()):
-                if decrypted.person and is_missing_details(
-                    registration, index, decrypted.person, access.cached_event.event.spec
-                ):
+                if decrypted.person and is_missing_details(registration, index, decrypted.person, event.spec):
                     out.seats[index].claim_link = self._links.signer.ticket_link(
                         registration.id, ticket.number, ticket.holder
                     )

@@ -75,7 +75,7 @@ def parse_event_spec(
     batches = tuple(parse_code_batches(body.code_batches or [], faults))
     spec = EventSpec(
         slug=body.slug,
-        title=_parse_text("/title", body.title, faults),
+        title=parse_text("/title", body.title, faults),
         time_zone=resolve_time_zone(body.time_zone),
         starts_local=body.starts_at or "",
         ends_local=body.ends_at or "",
@@ -164,7 +164,7 @@ def _parse_instructions(body: EventIn, faults: list[FieldFault]) -> Text | None:
     transfer = body.payment.transfer if body.payment else None
     if transfer is None or transfer.instructions is None:
         return None
-    return _parse_text("/payment/transfer/instructions", transfer.instructions, faults)
+    return parse_text("/payment/transfer/instructions", transfer.instructions, faults)
 
 
 def _parse_form(body: FormIn, faults: list[FieldFault], current: EventSpec | None) -> Form:
@@ -238,7 +238,7 @@ _BODY_FIELD_NAMES = {
 """The API's field for each field of `EventSpec` that has another name there."""
 
 
-def _parse_text(pointer: str, text: TextOrString, faults: list[FieldFault]) -> Text:
+def parse_text(pointer: str, text: TextOrString, faults: list[FieldFault]) -> Text:
     if isinstance(text, TextIn):
         faults.extend(check_texts(f"{pointer}/values", text.values))
         values = {tag_of(tag) or tag: value for tag, value in text.values.items()}
@@ -249,7 +249,7 @@ def _parse_text(pointer: str, text: TextOrString, faults: list[FieldFault]) -> T
 
 
 def _parse_optional_text(pointer: str, text: TextOrString | None, faults: list[FieldFault]) -> Text | None:
-    return None if text is None else _parse_text(pointer, text, faults)
+    return None if text is None else parse_text(pointer, text, faults)
 
 
 def _parse_ticket_type(
@@ -262,12 +262,12 @@ def _parse_ticket_type(
     title = body.title if body.title is not None else body.key
     return TicketType(
         body.key,
-        _parse_text(f"{pointer}/title", title, faults),
+        parse_text(f"{pointer}/title", title, faults),
         pools,
         price.amount_minor,
         price.currency,
         parse_window(pointer, body.opens_at, body.closes_at, faults),
-        None if body.summary is None else _parse_text(f"{pointer}/summary", body.summary, faults),
+        None if body.summary is None else parse_text(f"{pointer}/summary", body.summary, faults),
         None if body.addon_to is None else tuple(body.addon_to),
         body.group,
         body.hidden,
@@ -277,7 +277,7 @@ def _parse_ticket_type(
         body.needs_code,
         tuple(
             TaxPart(
-                _parse_text(f"{pointer}/tax_parts/{index}/title", part.title, faults),
+                parse_text(f"{pointer}/tax_parts/{index}/title", part.title, faults),
                 part.amount_minor,
                 round(part.tax_percent * 100),
             )
@@ -305,7 +305,7 @@ def _parse_check_in_lists(body: EventIn, faults: list[FieldFault]) -> tuple[Chec
     check_in_lists = []
     for index, check_in_list in enumerate(body.check_in_lists or []):
         pointer = f"/check_in_lists/{index}"
-        title = _parse_text(
+        title = parse_text(
             f"{pointer}/title",
             check_in_list.key if check_in_list.title is None else check_in_list.title,
             faults,
@@ -323,8 +323,8 @@ def _parse_programme(body: EventIn, faults: list[FieldFault]) -> tuple[Programme
     items = []
     for index, item in enumerate(body.programme or []):
         pointer = f"/programme/{index}"
-        title = _parse_text(f"{pointer}/title", item.title, faults)
-        details = None if item.details is None else _parse_text(f"{pointer}/details", item.details, faults)
+        title = parse_text(f"{pointer}/title", item.title, faults)
+        details = None if item.details is None else parse_text(f"{pointer}/details", item.details, faults)
         slots = None if item.slots is None else _parse_slot_row(f"{pointer}/slots", item.slots, faults)
         items.append(ProgrammeItem(item.time, title, details, item.day, slots, item.next_date))
     return tuple(items)
@@ -366,21 +366,21 @@ def _parse_question(
     for key, label in body.choices.items():
         if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]*", key):
             faults.append(FieldFault(f"{pointer}/choices/{escape_pointer(key)}", "no_key"))
-        choices[key] = _parse_text(f"{pointer}/choices/{escape_pointer(key)}", label, faults)
+        choices[key] = parse_text(f"{pointer}/choices/{escape_pointer(key)}", label, faults)
     former = {} if current is None else dict(current.known_choices)
     for key, label in body.former_choices.items():
-        former[key] = _parse_text(f"{pointer}/former_choices/{escape_pointer(key)}", label, faults)
+        former[key] = parse_text(f"{pointer}/former_choices/{escape_pointer(key)}", label, faults)
     removed = [(key, text) for key, text in former.items() if key not in choices]
     return Question(
         body.key,
-        _parse_text(f"{pointer}/label", body.label, faults),
+        parse_text(f"{pointer}/label", body.label, faults),
         body.kind,
         body.scope,
         body.required,
         choices,
         tuple(body.categories),
         dict(removed[-limits.FORMER_CHOICES_MAX :]) or None,
-        None if body.help is None else _parse_text(f"{pointer}/help", body.help, faults),
+        None if body.help is None else parse_text(f"{pointer}/help", body.help, faults),
         None if body.only_if is None else Condition(body.only_if.question, tuple(body.only_if.answers)),
         body.minimum,
         body.maximum,

@@ -30,6 +30,7 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
+from veltrix.records.presentations import PresentationStore
 from veltrix.records.store import Record
 from veltrix.schemas.recurrence import Recurrence, is_finite, is_supported_by_0_7, validate_recurrence
 from veltrix.series.occurrence_generator import OccurrenceGenerator, unscheduled_occurrences
@@ -91,6 +92,7 @@ class SeriesOperations:
         submitter: CommandSubmitter,
         system_commands: SystemCommands,
         brandings: BrandingStore,
+        presentations: PresentationStore,
         generator: OccurrenceGenerator,
         members: SeriesMembers | None,
     ) -> None:
@@ -102,6 +104,7 @@ class SeriesOperations:
         self._submitter = submitter
         self._system_commands = system_commands
         self._brandings = brandings
+        self._presentations = presentations
         self._store = generator.store
         self._generator = generator
 
@@ -172,6 +175,7 @@ class SeriesOperations:
         brandings = self._brandings
         await brandings.save(organizer, series_id, await brandings.stored(organizer, event.id))
         await self._store.slugs.register(organizer, series_id)
+        await self._presentations.copy(organizer, event.id, series_id)
         record = self._store.records.new(organizer, series_id, series, now_ms, due_ms=now_ms)
         (added,) = await self._store.records.add(record)
         # Otherwise, a concurrent repeat of this request has stored the series and reconciles it.

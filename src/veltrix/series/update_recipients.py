@@ -17,6 +17,7 @@ from veltrix.encoding.encryption import Person, PersonalData
 from veltrix.formatting.venues import may_join
 from veltrix.ports.notification.previews import CalendarEntry
 from veltrix.ports.paging import registration_pages
+from veltrix.ports.presentation import Presentations
 from veltrix.ports.queries import EventView, Filter
 from veltrix.ports.registration import Ports
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
@@ -68,13 +69,19 @@ class SeriesChangeNotifier(Protocol):
 
 class UpdateRecipients:
     def __init__(
-        self, ports: Ports, links: Links, event_cache: EventCache, mails: SeriesChangeNotifier
+        self,
+        ports: Ports,
+        links: Links,
+        event_cache: EventCache,
+        mails: SeriesChangeNotifier,
+        presentations: Presentations,
     ) -> None:
         self._queries = ports.queries
         self._vault = ports.vault
         self._links = links
         self._event_cache = event_cache
         self._mails = mails
+        self._presentations = presentations
 
     async def notify(self, context: UpdateContext, series: Series) -> None:
         """Send each attendee one mail about all their occurrences. A retry sends no duplicates."""
@@ -114,7 +121,8 @@ class UpdateRecipients:
                     if action is What.CANCEL:
                         people += await self._previous_holders(booked)
                     for person, attendee_occurrence in people:
-                        if person.email:
+                        has_link = any(entry.join_url for entry in attendee_occurrence.calendar)
+                        if person.email and (has_link or not (only_link and view.event.spec.join_url)):
                             recipient = recipients.setdefault(
                                 person.email.lower(), (person.name, person.locale, [])
                             )
@@ -131,11 +139,14 @@ class UpdateRecipients:
         signer = self._links.signer
         page = self._links.page
         event = booked.view.event
+        presentation = await self._presentations.find(event)
 
         def entries(ticket_number: int | None) -> list[CalendarEntry]:
             if registration.status is not RegistrationStatus.CONFIRMED:
                 return []
-            return calendar_entries(event, registration, ticket_number, decrypted.person, calendar_sequence)
+            return calendar_entries(
+                event, registration, ticket_number, decrypted.person, calendar_sequence, presentation
+            )
 
         people = []
         if decrypted.person is not None:

@@ -25,6 +25,7 @@ from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line, san
 from veltrix.ports.access import ApiKey
 from veltrix.ports.branding import NO_BRANDING
 from veltrix.ports.notification.accounts import MailState
+from veltrix.ports.presentation import NO_PRESENTATION
 from veltrix.texts import LANGUAGES
 from veltrix.web import headers
 from veltrix.web.authorization import AccessRule
@@ -177,6 +178,7 @@ class HttpRequest:
 
     - `languages`, `event_language`: the offered languages, and the fallback language.
     - `branding`: the organizer's branding.
+    - `presentation`: the event's cards and other texts, as far as the visitor may see them.
     - `embedding_sites`: the websites that may embed the page in a frame.
     - `test_mode_notice`: the key of the text that explains why no real money is paid online.
     - `invoice_form_settings`: the settings of the invoice form, if buyers can get invoices.
@@ -206,6 +208,7 @@ class HttpRequest:
         "needs_strong_read",
         "operation",
         "params",
+        "presentation",
         "receive",
         "recheck_access",
         "remaining_dates",
@@ -244,6 +247,7 @@ class HttpRequest:
         self.event_language = ""
         self.languages: tuple[str, ...] = ()
         self.branding = NO_BRANDING
+        self.presentation = NO_PRESENTATION
         self.mail_state = MailState.WORKING
         self.embedding_sites: tuple[str, ...] = ()
         self.invoice_form_settings: tuple[str, bool, bool] | None = None

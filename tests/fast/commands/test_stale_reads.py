@@ -17,7 +17,7 @@ from tests.support.series.courses import create_course_series
 from tests.support.series.processes import simulate
 from veltrix.adapters.system import SystemEntropy
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
-from veltrix.notification.notice_data import NoticeEvents
+from veltrix.notification.caches import NoticeEvents
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.queries import Filter

@@ -122,7 +122,9 @@ def test_only_optional_mails_have_unsubscribe_headers(kind):
 
 def test_confirmation_embeds_a_qr_code_per_ticket():
     parsed = render_notice(notice_data(NoticeKind.CONFIRMED))
-    assert [f"<{source.removeprefix('cid:')}>" for source in parsed.images] == list(parsed.pictures)
+    cover, *codes = parsed.images
+    assert cover == f"https://tickets.example/e/{EVENT}/cover.png"
+    assert [f"<{source.removeprefix('cid:')}>" for source in codes] == list(parsed.pictures)
     assert list(parsed.pictures.values()) == [
         ticket_qr_code("https://tickets.example", notice_data(NoticeKind.CONFIRMED).event.id, ticket).png()
         for ticket in TICKET_CODES

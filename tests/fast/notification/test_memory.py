@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from veltrix.notification.notice_data import RecentFacts
+from veltrix.notification.caches import RecentFacts
 
 
 def test_full_cache_evicts_the_oldest_entry():

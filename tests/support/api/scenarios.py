@@ -49,6 +49,8 @@ async def events(walk):
     await walk.read("getEventPrintDesign", "getShortAddress", "getInvoicePrefix")
     for name in "sharePreview", "endPreview", "saveEventBranding", "saveEventPrintDesign", "saveShortAddress":
         await walk(name)
+    await walk("savePresentation")
+    await walk.read("getPresentation")
     await walk("startMeasurement")
     await save_calibration(walk.platform.documents, CALIBRATION)
     await walk.read("getPlan")
@@ -291,7 +293,8 @@ async def series(walk):
         ref=(await fetch_registration(walk.platform, link))["id"],
     )
     await walk.read("listDatesTogether", "listSeries", "getSeries", "listSeriesDates", "getSeriesMoney")
-    await walk.read("exportSeries")
+    await walk("saveSeriesPresentation")
+    await walk.read("exportSeries", "getSeriesPresentation")
     await walk.read("getPublicSeries", "listPublicSeriesDates", organizer="acme")
     await walk.read("previewLaterDates", "getSeriesRescheduleImpact", query={"event": first_event})
     await walk("cancelDatesTogether")

@@ -206,6 +206,13 @@ async def conference(platform: RemotePlatform) -> str:
     logo = await platform.api("acme", "POST", "/v1/images", content=picture("#224488"), **PNG_HEADERS)
     branding = {"name": "Dev Days", "colour": "#224488", "logo": logo["id"]}
     await platform.api("acme", "PUT", f"/v1/events/{event}/branding", branding)
+    cards = [
+        {"key": "ada", "name": "Ada Lovelace", "line": "Keynote", "url": "https://example.org/ada"},
+        {"key": "acme", "name": "Acme", "picture": logo["id"]},
+    ]
+    sections = [{"key": "hosts", "title": "Hosts", "cards": cards}]
+    presentation = {"sections": sections, "instructions": "Use the side door."}
+    await platform.api("acme", "PUT", f"/v1/events/{event}/presentation", presentation)
     await platform.api("acme", "PUT", f"/v1/events/{event}/short-address", {"word": "devdays"})
     await create_team(platform, event)
     ben = await _payments(platform, event)

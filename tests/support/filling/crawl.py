@@ -24,7 +24,7 @@ _TEXT_ATTRIBUTES = ("alt", "aria-label", "content", "placeholder", "title")
 """Attributes that people see or hear."""
 METHOD_NOT_ALLOWED = 405
 """The status of a form target that does not accept GET."""
-PREVIEW_ROUTES = ("/console/templates/{kind}/{locale}/mail",)
+PREVIEW_ROUTES = ("/console/templates/{kind}/{locale}/mail", "/console/saved-mails/{notice}")
 """Routes of pages whose links lead nowhere."""
 _VOID_TAGS = {"area", "br", "col", "hr", "img", "input", "link", "meta", "source", "wbr"}
 

@@ -15,6 +15,7 @@ from veltrix.notification.config import NotificationConfig
 from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import NotificationStores
 from veltrix.records.message_barriers import MessageBarrierStore
+from veltrix.records.presentations import PresentationStore
 from veltrix.records.withheld_mails import WithheldMailStore
 
 MESSAGE_TEXTS = {
@@ -44,6 +45,9 @@ class MessageHarness:
             entropy=platform.entropy,
             settings=NotificationConfig(
                 "http://house", "Acme <acme@example.org>", platform.signer, partitions=1
+            ),
+            presentations=PresentationStore(
+                platform.documents, platform.signer, platform.entropy, platform.clock
             ),
             withheld=WithheldMailStore(platform.documents, platform.signer, platform.entropy),
             barriers=MessageBarrierStore(

@@ -34,6 +34,7 @@ from veltrix.domain.state import PartitionState
 from veltrix.encoding.encryption import Attendee, KeyedHashes, Person, encrypt_person
 from veltrix.encoding.wire import encode_command
 from veltrix.notification.budgets import MailBudgets
+from veltrix.notification.caches import NoticeEvents, RecentFacts
 from veltrix.notification.channels import Channels, all_channels
 from veltrix.notification.circuit_breaker import CircuitBreakers
 from veltrix.notification.config import NotificationConfig
@@ -42,7 +43,7 @@ from veltrix.notification.fanout import FanOuts
 from veltrix.notification.mail.built_in_texts import built_in_texts
 from veltrix.notification.mail.composition import SenderIdentity
 from veltrix.notification.metrics import NoMetrics
-from veltrix.notification.notice_data import NoticeDataLoader, NoticeEvents, RecentFacts
+from veltrix.notification.notice_data import NoticeDataLoader
 from veltrix.notification.planner import NoticeMaker, Planner
 from veltrix.notification.planning_horizon import PlanningHorizon
 from veltrix.notification.shared_clock import SharedClock

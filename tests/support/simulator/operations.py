@@ -23,7 +23,8 @@ SIMULATED_OPERATIONS = {
 SKIPPED_OPERATIONS = {
     "change how pages and documents look": (
         "savePrintDesign saveEventPrintDesign uploadImage saveWebsite saveBranding saveEventBranding "
-        "changeLegalTexts saveShortAddress sharePreview endPreview saveInvoicePrefix uploadBlankForm"
+        "changeLegalTexts saveShortAddress sharePreview endPreview saveInvoicePrefix uploadBlankForm "
+        "savePresentation saveSeriesPresentation"
     ),
     "store something that no decision depends on": "changeNote saveDraft removeDraft uploadAnswerFile",
     "submit a part of what `changeEvent` does": (

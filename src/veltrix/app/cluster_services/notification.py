@@ -38,6 +38,7 @@ from veltrix.observability.checker import RESOURCE, Checker
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.mail_accounts import MailAccountStore
 from veltrix.records.message_barriers import MessageBarrierStore
+from veltrix.records.presentations import PresentationStore
 from veltrix.records.withheld_mails import WithheldMailStore
 
 
@@ -71,6 +72,7 @@ async def build(setup: EngineSetup) -> ServiceProcess:
             setup.config, SqlNotificationSettings(PostgresTables(postgres)), notices, accounts, setup.stack
         ),
         brandings=brandings,
+        presentations=PresentationStore(documents, signer, setup.entropy, setup.clock),
         attachments=attachments,
         withheld=WithheldMailStore(documents, signer, setup.entropy),
         barriers=MessageBarrierStore(documents, signer, setup.entropy, setup.clock),

@@ -14,8 +14,13 @@ from typing import Any, Final
 
 from veltrix.console.common.events import event_json
 from veltrix.console.common.pages import Fields, Visitor
+from veltrix.console.common.presentations import is_hybrid, presentation_path
+from veltrix.console.common.ticket_types import ticket_types
 from veltrix.domain import limits
+from veltrix.domain.identifiers import SERIES
 from veltrix.invitations.schemas import InvitationPage
+from veltrix.organizers.presentations import PresentationOut
+from veltrix.registrations.lists import RegistrationPage
 from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
 from veltrix.web.requests import HttpResponse
@@ -131,6 +136,21 @@ async def count_recipients(
     return sum(counts.get(status, 0) for status in statuses)
 
 
+async def _count_told_of_link(visitor: Visitor, event: EventOut, join_url: str | None) -> int:
+    """Count the orders that hear of a new link to join. For a whole series, the count is an upper bound."""
+    if join_url and is_hybrid(event) and not event.id.startswith(SERIES):
+        named = (await visitor.api.read(PresentationOut, presentation_path(event.id))).join_categories or []
+        online_types = [each for each in ticket_types(event) if each.key in named]
+        if keys := ",".join(step.key for each in online_types for step in (*each.steps, each.last)):
+            query = {"q": " ", "status": "confirmed", "category": keys}  # only a search has a total
+            page = await visitor.api.read(
+                RegistrationPage, f"/v1/events/{event.id}/registrations", **query, limit=1
+            )
+            if page.complete:
+                return page.total or 0
+    return await count_recipients(visitor, event, ["confirmed"])
+
+
 async def unanswered_invitations(visitor: Visitor, event: EventOut) -> int:
     """Count the invitees who have not replied. They are also notified of a new time or place."""
     if event.status != "open":
@@ -172,7 +192,7 @@ async def next_settings_confirmation(
     # `join_url` is the link to an online event. Its change concerns only confirmed attendees.
     has_new_link = "join_url" in changes and changes["join_url"] != current.get("join_url")
     if has_new_link and not changes_time_or_place and "new_join_url" not in confirmed:
-        attendees = await count_recipients(visitor, event, ["confirmed"])
+        attendees = await _count_told_of_link(visitor, event, changes["join_url"])
         if attendees:
             return "new_join_url", attendees
     # A new closing time of the draw (ticket lottery) concerns only the people who have entered it.

@@ -32,7 +32,7 @@ from veltrix.texts import texts
 _EVENT_SECTIONS: Final = ("", "events", "series", "restore")
 _FINANCE_SECTIONS: Final = ("finances",)
 _TEAM_SECTIONS: Final = ("team", "keys", "changes")
-_SETTINGS_SECTIONS: Final = ("legal", "mail-account", "suppressions", "webhooks")
+_SETTINGS_SECTIONS: Final = ("legal", "mail-account", "saved-mails", "suppressions", "webhooks")
 """The sections that have no tab of their own, and highlight the organization's first tab, "branding"."""
 _TAB_OF_PAGE: Final = {
     "actions": "people",
@@ -254,6 +254,12 @@ class Navigation:
         return Notice(
             labels["broken"], labels["consequence"][mail_state], "bad", fix_link if may_open else None
         )
+
+    def saved_mails_notice(self) -> Notice | None:
+        """Return what the first page says instead of that warning, while Veltrix is tried locally."""
+        labels = self._text["saved_mails"]
+        link = Link(labels["show"], "/console/saved-mails") if self._member.role is Role.OWNER else None
+        return None if self._section else Notice("", labels["notice"], "plain", link)
 
     def apply_to_later(self, event: EventOut | None) -> Link | None:
         """Return the link that applies this occurrence's changes to later occurrences."""

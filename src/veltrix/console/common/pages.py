@@ -42,6 +42,7 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import regional
 from veltrix.jobs.runner import JobRunner
 from veltrix.kit.page_files import PageFiles
+from veltrix.kit.parts import Notice
 from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member
@@ -107,6 +108,17 @@ class Visitor:
     def event_id(self) -> str:
         """The event in the page's path."""
         return self.request.params["event"]
+
+    @property
+    def has_saved_mails(self) -> bool:
+        """Whether mails are only saved as files, for somebody who tries Veltrix on their own machine."""
+        is_local = self.console.settings.current.read_saved_mail is not None
+        return is_local and self.request.mail_state is MailState.NOT_SET_UP
+
+    def _standing_notice(self) -> Notice | None:
+        if self.has_saved_mails:
+            return self.navigation.saved_mails_notice()
+        return self.navigation.standing_notice(self.request.mail_state)
 
     def new_key(self) -> str:
         """An Idempotency-Key for a form, so that sending it twice has one effect."""
@@ -185,7 +197,7 @@ class Visitor:
             navigation=self.navigation,
             whole_series=isinstance(self.api, SeriesAsEventApi),
             series_updating=self._is_series_updating,
-            standing_notice=None if problem else self.navigation.standing_notice(self.request.mail_state),
+            standing_notice=None if problem else self._standing_notice(),
             csrf=self.visit.csrf,
             may_write=self.api.may(Scope.WRITE),
             problem=problem,

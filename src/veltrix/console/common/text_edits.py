@@ -73,11 +73,15 @@ def edited_text(before: Mapping[str, Any] | None, text: str, language: str) -> A
 
 
 async def review_translations(
-    visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any]
+    visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any], stored: object = None
 ) -> HttpResponse | None:
-    """Ask about the translations whose originals `patch` changes, or else apply the answers to `patch`."""
+    """Ask about the translations whose originals `patch` changes, or else apply the answers to `patch`.
+
+    `stored` is the JSON that has the current texts, by default the event's.
+    """
     outdated = [
-        (f"{_PREFIX}{text.field}.{language}", text, language) for text, language in _outdated(event, patch)
+        (f"{_PREFIX}{text.field}.{language}", text, language)
+        for text, language in _outdated(stored or event_json(event), patch)
     ]
     records, now_ms = visitor.console.outdated_translations, visitor.fmt.now_ms
     if any(name not in fields for name, _, _ in outdated):
@@ -135,10 +139,10 @@ def _digest(text: str) -> str:
     return blake2b(text.encode(), digest_size=8).hexdigest()
 
 
-def _outdated(event: EventOut, patch: dict[str, Any]) -> Iterator[tuple[TextInJson, str]]:
+def _outdated(current: object, patch: dict[str, Any]) -> Iterator[tuple[TextInJson, str]]:
     """Yield each text and language in which a stored translation has got another original."""
     originals: dict[tuple[str, str], set[str]] = {}
-    for stored in texts_in(event_json(event)):
+    for stored in texts_in(current):
         for translation in stored.translations():
             originals.setdefault(translation, set()).add(typed_text(stored.original))
     for text in texts_in(patch):

@@ -57,6 +57,7 @@ class Blueprint(NamedTuple):
     """Whether the organizer chooses the days of a course on the next page."""
     times: RowTimes | None = None
     """The time slots of each room or host."""
+    presentation: _Body | None = None
 
 
 class KindForm(Row):

@@ -26,6 +26,7 @@ from veltrix.console.common.events import localize_text
 from veltrix.console.common.forms import CURRENCIES, unique_key
 from veltrix.console.common.member_events import member_query, read_events
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.console.common.presentations import presentation_path
 from veltrix.console.common.seats import SavedHall, saved_halls
 from veltrix.console.creation.event_kinds import (
     EVENT_KINDS,
@@ -36,6 +37,7 @@ from veltrix.console.creation.event_kinds import (
     date_fields,
     with_row_per_time,
 )
+from veltrix.console.creation.hybrid import ONLINE, is_hybrid, with_online_ticket
 from veltrix.console.setup.event_presets import FREE_PRESET, PRESETS, SINGLE_EVENT_PRESETS
 from veltrix.console.setup.new_event import (
     ACCOUNT_FIELDS,
@@ -47,6 +49,7 @@ from veltrix.console.setup.new_event import (
 )
 from veltrix.console.tickets.slot_corrections import ask_about_doubtful_times
 from veltrix.domain import limits
+from veltrix.domain.rules_versions import Since
 from veltrix.domain.validation.event import is_time_zone
 from veltrix.organizers.drafts import DraftOut
 from veltrix.ports.access import Scope
@@ -77,6 +80,7 @@ _FIELD_BY_POINTER: Final = {
     "ends_at": "ends",
     "days": "begins",
     "pools": "seats",
+    "pools/1": "online_seats",
     "categories": "price",
     "hall": "rows",
     "programme": "titles",
@@ -134,7 +138,7 @@ class NewEventPages:
             return await self._form(visitor, fields, invalid_body(), faults)
         language_fields = {f"language.{tag}": "1" for tag in visitor.request.branding.languages}
         try:
-            blueprint = _blueprint(language_fields | fields, await _halls(visitor, fields), self._now())
+            blueprint = await self._blueprint(language_fields | fields, await _halls(visitor, fields))
             if blueprint.times and (
                 question := ask_about_doubtful_times(visitor, None, fields, blueprint.times)
             ):
@@ -148,6 +152,23 @@ class NewEventPages:
         if re.fullmatch(_DRAFT_ID_PATTERN, fields.get("draft", "")) and not visitor.member.events:
             await visitor.api.delete(f"/v1/drafts/{fields['draft']}")
         return response
+
+    async def _offers_online_ticket(self, fields: Fields) -> bool:
+        is_often_online = _kind_of(fields) in (ONE_EVENT, "course")
+        return is_often_online and await self.console.has_rules("", Since.PRESENTATIONS)
+
+    async def _blueprint(self, fields: Fields, halls: list[SavedHall]) -> Blueprint:
+        """Build the request bodies from the form. Raises `Problem`."""
+        kind = _kind_of(fields)
+        zone = fields.get("time_zone", "")
+        if kind != ONE_EVENT and not is_time_zone(zone):
+            raise invalid_body(FieldFault("/time_zone", "no_time_zone", {"given": zone}))
+        form = KindForm(fields, {hall.event: hall.plan for hall in halls})
+        blueprint = EVENT_KINDS[kind].complete(form, build_event_body(fields, self._now()))
+        if is_hybrid(blueprint.event) and await self._offers_online_ticket(fields):
+            event = with_online_ticket(blueprint.event, fields)
+            return blueprint._replace(event=event, presentation={"join_categories": [ONLINE]})
+        return blueprint
 
     def _now(self) -> datetime:
         return datetime.fromtimestamp(self.console.clock.now_ms() / 1000, ZoneInfo("UTC"))
@@ -184,7 +205,7 @@ class NewEventPages:
             fields["kind"] = "other" if fields.get("price") else FREE_PRESET
         submitted = fields | {"lang": visitor.language}
         try:
-            blueprint = _blueprint(submitted, halls, self._now())
+            blueprint = await self._blueprint(submitted, halls)
         except Problem:  # the form is not complete yet
             blueprint = Blueprint(build_event_body(submitted | {"begins": ""}, self._now()))
         return visitor.page(
@@ -193,6 +214,7 @@ class NewEventPages:
             fields=fields,
             kind=kind,
             kinds=EVENT_KINDS,
+            offers_online_ticket=await self._offers_online_ticket(fields),
             presets={
                 name: PRESETS[name] for name in (SINGLE_EVENT_PRESETS if kind == ONE_EVENT else (kind,))
             },
@@ -216,16 +238,6 @@ async def _halls(visitor: Visitor, fields: Fields) -> list[SavedHall]:
     return await saved_halls(visitor) if _kind_of(fields) == "performances" else []
 
 
-def _blueprint(fields: Fields, halls: list[SavedHall], now: datetime) -> Blueprint:
-    """Build the request bodies from the form. Raises `Problem`."""
-    kind = _kind_of(fields)
-    zone = fields.get("time_zone", "")
-    if kind != ONE_EVENT and not is_time_zone(zone):
-        raise invalid_body(FieldFault("/time_zone", "no_time_zone", {"given": zone}))
-    form = KindForm(fields, {hall.event: hall.plan for hall in halls})
-    return EVENT_KINDS[kind].complete(form, build_event_body(fields, now))
-
-
 async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fields) -> HttpResponse:
     """Create the event and its series, and redirect to the next step. Raises `Problem`."""
     try:
@@ -234,6 +246,8 @@ async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fiel
         if problem.code != "upgrade_in_progress" or _kind_of(fields) != "tours":
             raise
         event_id = await _create_with_newest_rules(visitor, with_row_per_time(blueprint.event), fields)
+    if blueprint.presentation:
+        await visitor.api.put(presentation_path(event_id), blueprint.presentation)
     if blueprint.needs_days:
         return visitor.redirect(f"/console/events/{event_id}/days/plan")
     if blueprint.series is None:

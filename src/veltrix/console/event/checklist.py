@@ -133,7 +133,8 @@ class _StepBuilder:
             yield await self._seller()
             if self._visitor.api.may(Scope.ADMIN) and not self._visitor.member.events:
                 yield await self._invoices()
-        yield self._mail()
+        if self._event.draw or not self._visitor.has_saved_mails:
+            yield self._mail()
 
     def _step(
         self,

@@ -196,7 +196,11 @@ async def _handle_form(visitor: Visitor, fields: Fields, message: MessageOut | N
     base = f"/v1/events/{event.id}"
     try:
         if action == "test":
-            test = {"texts": body["texts"], "email": fields.get("email", "")}
+            test = {
+                "texts": body["texts"],
+                "email": fields.get("email", ""),
+                "earlier": body.get("earlier", []),
+            }
             await visitor.api.post(f"{base}/message-test", test, key=visitor.new_key())
         if action == "send":
             await visitor.api.post(f"{base}/message-preview", {"texts": body["texts"]})  # checks the texts
@@ -391,7 +395,7 @@ async def _sample_body(visitor: Visitor, event: EventOut, message: MessageOut) -
     """
     locale = _locale(visitor, event, message)
     path = f"/v1/events/{event.id}/message-preview"
-    body = {"texts": {locale: message.texts[locale]}}
+    body = {"texts": {locale: message.texts[locale]}, "earlier": message.earlier}
     try:
         return mail_body((await visitor.api.call(MessagePreview, "POST", path, body)).html)
     except Problem:

@@ -24,6 +24,7 @@ from veltrix.console.common.confirmation import ask_confirmation, count_recipien
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.events import is_paid, read_event, summary_of, text_of, ticket_type_titles
 from veltrix.console.common.mail_forecast import mail_forecast
+from veltrix.console.common.navigation import public_url
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -181,6 +182,7 @@ class OverviewPages:
             event=event,
             seats=seats,
             room=occupancy,
+            public_url=public_url(event, visitor.organizer_slug),
             totals=totals,
             sold=_sales_rows(visitor, event, totals) if totals else [],
             waiting=_waiting(event, totals) if totals else seats.waiting,

@@ -10,6 +10,7 @@ from veltrix.encoding.change_webhooks import PublicTask
 from veltrix.kit.parts import Link, Tone
 from veltrix.ports.members import Role
 from veltrix.schemas.events import EventOut
+from veltrix.tasks.kinds import TaskKind
 from veltrix.tasks.operations import OpenTasks
 
 
@@ -31,6 +32,8 @@ def task_line(visitor: Visitor, task: PublicTask) -> TaskLine:
 async def event_task_lines(visitor: Visitor, event: EventOut) -> list[TaskLine]:
     """Return the lines for an event's open tasks, plus a line that announces a scheduled sale."""
     tasks = (await visitor.api.read(OpenTasks, "/v1/tasks", event=event.id)).tasks
+    if visitor.has_saved_mails:
+        tasks = [task for task in tasks if task.kind != TaskKind.MAIL_NOT_SET_UP]
     lines = [task_line(visitor, task) for task in tasks]
     if (sale := sale_of(event, visitor.fmt.now_ms)).state == "planned":
         words = visitor.text["tasks"]["planned"]

@@ -71,11 +71,9 @@ class MailTextPages:
 
     @console_page("GET", "/templates/{kind}/{locale}/mail", "templateMail", Scope.READ)
     async def mail(self, visitor: Visitor) -> HttpResponse:
-        """Show the branded mail, under a content security policy that allows inline styles but no scripts."""
+        """Show the branded mail."""
         preview = await visitor.api.call(Preview, "POST", f"{_api_path(visitor)}/preview")
-        headers = [(b"content-security-policy", _MAIL_POLICY)]
-        headers += [header for header in SECURITY_HEADERS if header[0] != b"content-security-policy"]
-        return HttpResponse(200, preview.html.encode(), headers, HTML)
+        return mail_response(preview.html)
 
     @console_form("/templates/{kind}/{locale}", "saveTemplate", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -168,3 +166,10 @@ def _body(fields: Fields) -> dict[str, str]:
         return {}
     # Only the HTML is optional, so it is the only part that is omitted when blank.
     return {name: text for name, text in parts.items() if text.strip() or name != "html"}
+
+
+def mail_response(html: str) -> HttpResponse:
+    """Show a mail under a content security policy that allows inline styles but no scripts."""
+    headers = [(b"content-security-policy", _MAIL_POLICY)]
+    headers += [header for header in SECURITY_HEADERS if header[0] != b"content-security-policy"]
+    return HttpResponse(200, html.encode(), headers, HTML)

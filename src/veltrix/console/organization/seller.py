@@ -76,11 +76,7 @@ class SellerPages:
 
     @console_page("GET", "/legal", "legal", Scope.WRITE)
     async def all_parts(self, visitor: Visitor) -> HttpResponse:
-        """Show all parts, suggesting the member's e-mail address as the contact on first use."""
-        seller = await seller_of(visitor)
-        is_new = not (seller.branding.contact or seller.branding.address)
-        suggested = {"contact": self.console.sign_ins.profile(visitor.member).email} if is_new else {}
-        return _dialog(visitor, seller, "", suggested)
+        return _dialog(visitor, await seller_of(visitor), "", {})
 
     @console_form("/legal", "saveLegal", Scope.WRITE, _FORM_MAX_BYTES)
     async def save_all(self, visitor: Visitor, fields: Fields) -> HttpResponse:

@@ -27,6 +27,7 @@ from veltrix.organizers.branding import BrandingIn, BrandingOut
 from veltrix.organizers.bulk.rescheduling import raise_first_fault
 from veltrix.organizers.record_copies import RecordCopier
 from veltrix.ports.access import Scope
+from veltrix.records.presentations import PresentationStore
 from veltrix.schemas.events import EventOut
 from veltrix.web.form_merging import merge_patch
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -37,7 +38,8 @@ _YEAR: Final = timedelta(weeks=52)
 
 
 class CopyPages:
-    def __init__(self, console: ConsolePages, copier: RecordCopier) -> None:
+    def __init__(self, console: ConsolePages, copier: RecordCopier, presentations: PresentationStore) -> None:
+        self._presentations = presentations
         self._copier = copier
         self.console = console
 
@@ -83,6 +85,7 @@ class CopyPages:
             name: text for name in BrandingIn.__struct_fields__ if (text := getattr(branding, name))
         }:
             await visitor.api.put(f"/v1/events/{copy_id}/branding", overrides)
+        await self._presentations.copy(event.organizer, event.id, copy_id, event.series or "")
         await self._copier.copy(
             key_of(visitor.member), event.id, copy_id, with_messages=bool(fields.get("messages"))
         )

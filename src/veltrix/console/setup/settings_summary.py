@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from textwrap import shorten
+from typing import Final
 
 from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.event_sentences import EventSentences
@@ -17,12 +19,17 @@ from veltrix.console.common.events import languages_of
 from veltrix.console.common.invoice_details import invoice_details
 from veltrix.console.common.origins import with_origin
 from veltrix.console.common.pages import Visitor
+from veltrix.console.common.presentations import presentation_path
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
 from veltrix.formatting.formats import postponed_text
 from veltrix.kit.parts import Link
+from veltrix.organizers.presentations import PresentationOut
+from veltrix.ports.presentation import TEXT_FIELDS
 from veltrix.schemas.events import EventOut
 from veltrix.texts import language_names
+
+_EXCERPT_CHARS: Final = 60
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +59,10 @@ class SettingsSummary:
         member = self._visitor.member
         branding = await self._visitor.console.brandings.find(member.organizer, self._event.id)
         sections = {
-            "event": list(self._event_rows(has_picture=bool(branding.picture))),
+            "event": [
+                *self._event_rows(has_picture=bool(branding.picture)),
+                *await self._presentation_rows(),
+            ],
             "sale": [
                 self._dialog_row("period", sentences.sale_period()),
                 SummaryRow(
@@ -155,6 +165,20 @@ class SettingsSummary:
         count = sum(not item.slots for item in event.programme)
         items = sentences.say("programme" if count else "programme_zero", count=count)
         yield SummaryRow("programme", items, f"{self._event_path}/programme", dialog=False)
+
+    async def _presentation_rows(self) -> list[SummaryRow]:
+        sentences, path = self._sentences, f"{self._event_path}/settings"
+        presentation = await self._visitor.api.read(PresentationOut, presentation_path(self._event.id))
+        titles = ", ".join(sentences.translated(section.title) for section in presentation.sections)
+        rows = [SummaryRow("cards", titles or sentences.say("not_set"), f"{path}/cards", dialog=False)]
+        texts = {name: getattr(presentation, name) for name in TEXT_FIELDS}
+        texts["instructions"] = texts["instructions"] or next(
+            iter(presentation.category_instructions.values()), None
+        )
+        for name, text in texts.items():
+            excerpt = shorten(sentences.translated(text), _EXCERPT_CHARS, placeholder=" …") if text else ""
+            rows.append(SummaryRow(name, excerpt or sentences.say("not_set"), f"{path}/texts/{name}"))
+        return rows
 
     async def _payment_rows(self) -> list[SummaryRow]:
         sentences = self._sentences

@@ -11,6 +11,7 @@ from typing import Any, Final
 from veltrix.console.common.edit_conflicts import EDIT_CONFLICT_PROBLEM, conflict_messages
 from veltrix.console.common.events import event_json, languages_of, read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.console.common.presentations import EditedPresentation
 from veltrix.console.common.text_edits import TextInJson, outdated_translations, texts_in, typed_text
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
@@ -35,8 +36,9 @@ class TranslationPages:
     @console_form("/events/{event}/settings/translations", "saveTranslations", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
-        language = _requested_language(visitor, event)
-        body = event_json(event)
+        presentation = await EditedPresentation.read(visitor, event)
+        body = _translatable(presentation)
+        language = _requested_language(visitor, event, body)
         texts = _texts(body, language)
         current = _fields(texts, language)
         merged = merge_form(fields, current)
@@ -50,6 +52,7 @@ class TranslationPages:
             if submitted != current[text.field]:
                 text.translate(language, submitted)
         try:
+            await presentation.save()
             if patch := _patch(event, body):
                 await visitor.api.patch(
                     f"/v1/events/{event.id}", patch, key=fields.get("key", ""), version=event.version
@@ -75,10 +78,15 @@ def _patch(event: EventOut, translated: dict[str, Any]) -> dict[str, Any]:
     return patch
 
 
+def _translatable(presentation: EditedPresentation) -> dict[str, Any]:
+    """Return the parts of the event and of its presentation that have texts."""
+    event = event_json(presentation.event)
+    return {**{part: event[part] for part in _TRANSLATABLE_FIELDS}, **presentation.body}
+
+
 def _texts(body: dict[str, Any], language: str) -> list[TextInJson]:
     """Return the event's translatable texts whose original language is not `language`."""
-    texts = texts_in({part: body[part] for part in _TRANSLATABLE_FIELDS})
-    return [text for text in texts if text.language != language]
+    return [text for text in texts_in(body) if text.language != language]
 
 
 def _fields(texts: list[TextInJson], language: str) -> Fields:
@@ -87,16 +95,14 @@ def _fields(texts: list[TextInJson], language: str) -> Fields:
     return {text.field: "" if text.field in missing else text.values[language] or "" for text in texts}
 
 
-def _target_languages(visitor: Visitor, event: EventOut) -> list[str]:
+def _target_languages(visitor: Visitor, event: EventOut, body: dict[str, Any]) -> list[str]:
     """Return the target languages, ending with the event's default language if texts need it too."""
     default_language, *others = languages_of(visitor, event)
-    return (
-        others if others and not _texts(event_json(event), default_language) else [*others, default_language]
-    )
+    return others if others and not _texts(body, default_language) else [*others, default_language]
 
 
-def _requested_language(visitor: Visitor, event: EventOut) -> str:
-    languages = _target_languages(visitor, event)
+def _requested_language(visitor: Visitor, event: EventOut, body: dict[str, Any]) -> str:
+    languages = _target_languages(visitor, event, body)
     if (language := visitor.query.get("into", languages[0])) not in languages:
         raise Problem("not_found")
     return language
@@ -113,9 +119,10 @@ async def _page(
     faults: dict[str, str],
     problem: Problem | None = None,
 ) -> HttpResponse:
-    language = _requested_language(visitor, event)
+    body = _translatable(await EditedPresentation.read(visitor, event))
+    language = _requested_language(visitor, event, body)
     names = language_names()
-    texts = _texts(event_json(event), language)
+    texts = _texts(body, language)
     current = _fields(texts, language)
     return visitor.page(
         "translations.html",
@@ -125,7 +132,7 @@ async def _page(
         outdated=[] if all(current.values()) else await outdated_translations(visitor, event, language),
         targets=[
             Link(names.get(tag, tag), _url(event, tag), current=tag == language)
-            for tag in _target_languages(visitor, event)
+            for tag in _target_languages(visitor, event, body)
         ],
         originals={text.field: text for text in texts}.values(),
         state={SEEN: field_hashes(current, event.version), VERSION: event.version, "key": visitor.new_key()},

@@ -83,7 +83,7 @@ def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_CATEGORY_MAX) 
     ]
 
 
-def _check_text(path: str, text: Text, maximum: int) -> Iterator[Fault]:
+def check_text(path: str, text: Text, maximum: int) -> Iterator[Fault]:
     if not text.values:
         yield Fault(path, "no_text")
         return
@@ -103,11 +103,11 @@ def _check_text(path: str, text: Text, maximum: int) -> Iterator[Fault]:
 def _check_identity(spec: EventSpec) -> Iterator[Fault]:
     if not _KEY.fullmatch(spec.slug) or len(spec.slug) > limits.SLUG_MAX_CHARS:
         yield Fault("slug", "no_slug", {"given": spec.slug})
-    yield from _check_text("title", spec.title, limits.TEXT_MAX_CHARS)
+    yield from check_text("title", spec.title, limits.TEXT_MAX_CHARS)
     if spec.description is not None:
-        yield from _check_text("description", spec.description, limits.DESCRIPTION_MAX_CHARS)
+        yield from check_text("description", spec.description, limits.DESCRIPTION_MAX_CHARS)
     if spec.venue is not None:
-        yield from _check_text("venue", spec.venue, limits.TEXT_MAX_CHARS)
+        yield from check_text("venue", spec.venue, limits.TEXT_MAX_CHARS)
     if spec.join_url is not None and not _is_join_url(spec.join_url):
         yield Fault("join_url", "no_join_url")
     for tag in spec.languages:
@@ -234,7 +234,7 @@ def _check_ticket_type(ticket_type: TicketType, pool_keys: set[str], max_pools: 
     path = f"categories.{ticket_type.key}"
     if not _KEY.fullmatch(ticket_type.key):
         yield Fault("categories", "invalid_key", {"given": ticket_type.key})
-    yield from _check_text(f"{path}.title", ticket_type.title, limits.TEXT_MAX_CHARS)
+    yield from check_text(f"{path}.title", ticket_type.title, limits.TEXT_MAX_CHARS)
     # A donation admits nobody, and so needs no pool.
     if ticket_type.admits and not 1 <= len(ticket_type.pools) <= max_pools:
         yield Fault(
@@ -292,7 +292,7 @@ def _check_condition(path: str, question: Question, earlier: tuple[Question, ...
 
 def _check_question_options(path: str, question: Question) -> Iterator[Fault]:
     if question.help is not None:
-        yield from _check_text(f"{path}.help", question.help, limits.QUESTION_HELP_MAX_CHARS)
+        yield from check_text(f"{path}.help", question.help, limits.QUESTION_HELP_MAX_CHARS)
     for option in ("allow_later", "blank_form"):
         if getattr(question, option) and question.kind is not QuestionKind.FILE:
             yield Fault(f"{path}.{option}", "option_of_kind", {"expected": QuestionKind.FILE.value})
@@ -324,7 +324,7 @@ def _check_form(form: Form) -> Iterator[Fault]:
         yield from _check_question_options(path, question)
         if not _KEY.fullmatch(question.key):
             yield Fault("form.questions", "question_key", {"given": question.key})
-        yield from _check_text(f"{path}.label", question.label, limits.TEXT_MAX_CHARS)
+        yield from check_text(f"{path}.label", question.label, limits.TEXT_MAX_CHARS)
         if question.kind is QuestionKind.PERMISSION and question.required:
             yield Fault(f"{path}.required", "required_permission")
         if (question.kind in (QuestionKind.CHOICE, QuestionKind.MULTIPLE)) != bool(question.choices):
@@ -338,7 +338,7 @@ def _check_form(form: Form) -> Iterator[Fault]:
         for key, label in question.choices.items():
             if not 1 <= len(key) <= limits.SLUG_MAX_CHARS:
                 yield Fault(f"{path}.choices", "choice_key", {"given": key})
-            yield from _check_text(f"{path}.choices.{key}", label, limits.TEXT_MAX_CHARS)
+            yield from check_text(f"{path}.choices.{key}", label, limits.TEXT_MAX_CHARS)
 
 
 def _check_reminders(hours: tuple[int, ...]) -> Iterator[Fault]:
@@ -508,7 +508,7 @@ def _check_addons(spec: EventSpec) -> Iterator[Fault]:
         yield from _check_minimum_price(path, ticket_type)
         yield from _check_tax_parts(path, ticket_type)
         if ticket_type.summary is not None:
-            yield from _check_text(f"{path}.summary", ticket_type.summary, limits.DESCRIPTION_MAX_CHARS)
+            yield from check_text(f"{path}.summary", ticket_type.summary, limits.DESCRIPTION_MAX_CHARS)
     type_keys = {ticket_type.key for ticket_type in spec.categories}
     for question in spec.form.questions:
         path = f"form.questions.{question.key}.asked_with"
@@ -537,7 +537,7 @@ def _check_tax_parts(type_path: str, ticket_type: TicketType) -> Iterator[Fault]
         yield Fault(f"{type_path}.tax_parts", "many_entries", {"count": len(parts), "most": maximum})
     for index, part in enumerate(parts):
         part_path = f"{type_path}.tax_parts.{index}"
-        yield from _check_text(f"{part_path}.title", part.title, limits.TEXT_MAX_CHARS)
+        yield from check_text(f"{part_path}.title", part.title, limits.TEXT_MAX_CHARS)
         if not 0 <= part.price_minor <= remaining_minor:
             yield Fault(
                 f"{part_path}.amount_minor",
@@ -604,7 +604,7 @@ def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
         path = f"check_in_lists.{check_in_list.key}"
         if not _KEY.fullmatch(check_in_list.key):
             yield Fault("check_in_lists", "key_characters", {"given": check_in_list.key})
-        yield from _check_text(f"{path}.title", check_in_list.title, limits.TEXT_MAX_CHARS)
+        yield from check_text(f"{path}.title", check_in_list.title, limits.TEXT_MAX_CHARS)
         for key in check_in_list.categories:
             if spec.ticket_type(key) is None:
                 yield Fault(f"{path}.categories", "not_a_category", {"given": key})
@@ -629,9 +629,9 @@ def _check_programme(spec: EventSpec) -> Iterator[Fault]:
         maximum = limits.PROGRAMME_DAYS_MAX
         if not 1 <= item.day <= maximum:
             yield Fault(f"{path}.day", "outside_one_to", {"given": item.day, "most": maximum})
-        yield from _check_text(f"{path}.title", item.title, limits.TEXT_MAX_CHARS)
+        yield from check_text(f"{path}.title", item.title, limits.TEXT_MAX_CHARS)
         if item.details is not None:
-            yield from _check_text(f"{path}.details", item.details, limits.TEXT_MAX_CHARS)
+            yield from check_text(f"{path}.details", item.details, limits.TEXT_MAX_CHARS)
         if item.slots is not None:
             yield from _check_slot_row(f"{path}.slots", item.slots, spec)
     if (count := sum(row.count for row in spec.slot_rows)) > limits.SLOTS_MAX:
@@ -679,7 +679,7 @@ def _check_slot_row(path: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
     if (spec.days or row.day) and spec.day(row.day) is None:
         yield Fault(f"{path}.day", "not_a_day", {"given": row.day or ""})
     if row.place is not None:
-        yield from _check_text(f"{path}.place", row.place, limits.TEXT_MAX_CHARS)
+        yield from check_text(f"{path}.place", row.place, limits.TEXT_MAX_CHARS)
 
 
 def check_booked_slots(old: EventSpec, new: EventSpec, taken: Mapping[str, int]) -> list[Fault]:
@@ -742,7 +742,7 @@ def _check_transfer(transfer: BankTransfer) -> Iterator[Fault]:
         params = {"given": transfer.ends_days, "most": limits.PAYMENT_DAYS_MAX}
         yield Fault("payment.transfer.ends_days", "transfer_ends_days", params)
     if transfer.instructions is not None:
-        yield from _check_text(
+        yield from check_text(
             "payment.transfer.instructions", transfer.instructions, limits.DESCRIPTION_MAX_CHARS
         )
 

@@ -44,7 +44,7 @@ _BANK_TRANSFER_BLANKS: Final = ("due", "deadline", "reference", "picture")
 _EVENT_VALUES: Final = frozenset(
     {
         *("title", "venue", "when", "zone", "date", "time", "end_date", "end_time", "addon", "series_date"),
-        *("venue_url", "join_url", "month", "day"),
+        *("venue_url", "venue_name", "venue_address", "join_url", "month", "day"),
         *("brand", "logo", "logo_width", "logo_height", "cover", "imprint", "privacy"),
         *("all_tickets", "instead_of", "day_date", "moved_from", "change", "change_instead", "change_note"),
         *("draw_time", "commitment", "entries"),

@@ -202,7 +202,7 @@ class CustomText:
             NO_BREAK, " "
         )
         if self.draft.kind == NoticeKind.MESSAGE and self._html is None:
-            text, html = _render_markdown(text, _brand_html(values))
+            text, html = _render_markdown(text, _brand_html(values), values.get("accent", ""))
         elif self._html is None:
             html = _text_to_html_page(escape(text), _brand_html(values))
         else:
@@ -381,6 +381,15 @@ _STYLES: Final = {
     "<pre>": '<pre style="white-space:pre-wrap">',
     "<table>": '<table cellpadding="6" style="border-collapse:collapse;margin:0 0 14px">',
 }
+_EVENT_LINK: Final = re.compile(
+    r'<p\b[^<>]*><a [^<>]*href="(?P<url>[^"]+/e/evt_\w+)"[^<>]*>(?P<label>[^</]+)</a></p>'
+)
+"""A paragraph with nothing but a labelled link to an event's page, which becomes a button."""
+_BUTTON: Final = (
+    '<table role="presentation" width="100%" style="margin:22px 0"><tr><td align="center" bgcolor="{accent}" '
+    'style="border-radius:10px;mso-padding-alt:13px"><a href="{url}" style="display:block;padding:13px 20px;'
+    'color:#ffffff;font-weight:600;text-decoration:none">{label}</a></td></tr></table>'
+)
 _BLOCK_TAG: Final = re.compile(r"<(?:p|h\d|[ou]l|table)\b(?![^>]* dir=)")
 """Matches the start of a block element that has no text direction yet."""
 _URL_BLANK: Final = re.compile("|".join(map(blank, ("link", "unsubscribe", "earlier"))))
@@ -401,7 +410,7 @@ def _brand_html(values: Mapping[str, Any]) -> str:
     return _LOGO.format(*(escape(str(values[name])) for name in names))
 
 
-def _render_markdown(source: str, brand: str) -> tuple[str, str]:
+def _render_markdown(source: str, brand: str, accent: str) -> tuple[str, str]:
     """Render a Markdown message as plain text and as HTML.
 
     The `seats` blank will be filled with table rows that list the tickets, so it is wrapped in a table.
@@ -411,6 +420,7 @@ def _render_markdown(source: str, brand: str) -> tuple[str, str]:
     html = _TABLE.format(blank("seats")).join(parts)
     for tag, styled in _STYLES.items():
         html = html.replace(tag, styled)
+    html = _EVENT_LINK.sub(lambda link: _BUTTON.format(accent=accent, **link.groupdict()), html)
     text = _SCHEME_OF_BLANK.sub("", markdown_to_text(source))
     return text, _PAGE.format(brand + _SCHEME_OF_BLANK.sub("", html))
 

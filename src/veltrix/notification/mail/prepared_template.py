@@ -67,6 +67,7 @@ from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.attachments import Attachment
 from veltrix.ports.notification.mail_branding import branding_values
 from veltrix.ports.notification.previews import CalendarEntry
+from veltrix.ports.presentation import NO_HOLDER, HolderDetails, Instruction
 
 _CONFIRMED: Final = RegistrationStatus.CONFIRMED
 
@@ -163,8 +164,8 @@ class Variant(NamedTuple):
     """The keys of the slots with which `moved_slots` clash."""
     is_price_reduced: bool = False
     """Whether the cancellation of `day` lowered the price."""
-    join_url: str = ""
-    """The link to join online, if the registration is valid."""
+    holder: HolderDetails = NO_HOLDER
+    """The link to join online and the instructions, if the recipient's tickets are valid."""
     has_new_join_url: bool = False
     """Whether the link to join online is the only change that the mail announces."""
     pays_later_online: bool = False
@@ -289,7 +290,9 @@ class PreparedTemplate:
             day for day in ticket_spec.days if day.key in variant.days
         ] or ticket_spec.scheduled_days()
         holds_ticket = layout.link and not (variant.transferred or self._are_tickets_void(variant))
-        self._join_url = variant.join_url if holds_ticket and layout.method != CANCEL else ""
+        holder = variant.holder if holds_ticket and layout.method != CANCEL else NO_HOLDER
+        self._join_url = holder.join_url
+        self._instructions = _instructions(holder, variant.kind)
         self.calendar_method = _calendar_method(layout, variant.status, event)
         self.invite = self._invite(variant, sender)
         details = variant.details or _NO_DETAILS
@@ -319,7 +322,9 @@ class PreparedTemplate:
     def _all_values(self, variant: Variant, details: Details, branding: Branding) -> dict[str, object]:
         """Return the values that both built-in and custom texts can use."""
         values = self._values(variant, details) | self._draw_values(variant) | self._change_values(variant)
-        values |= branding_values(branding, self._sender.base_url, with_cover=self.layout.cover)
+        has_page = self._event.organizer and self._event.status is not EventStatus.DRAFT  # a sample has none
+        event_id = self._event.id if has_page else ""
+        values |= branding_values(branding, self._sender.base_url, event_id, with_cover=self.layout.cover)
         values |= {"is_donation": variant.is_donation, "keeps_donation": variant.keeps_donation}
         values["is_voucher"] = self._event.spec.sells_only_vouchers
         values["brand"] = clean(branding.name)
@@ -339,7 +344,7 @@ class PreparedTemplate:
             "venue": clean(spec.venue.best(self._locale)) if spec.venue is not None else "",
             "join_url": self._join_url,
             "pays_later_online": variant.pays_later_online,
-            "has_new_join_url": variant.has_new_join_url,
+            "has_new_join_url": variant.has_new_join_url and bool(variant.holder.join_url),
             **self._time_values(),
             "single": variant.is_attendee,
             "amount_label": variant.amount_label,
@@ -452,12 +457,13 @@ class PreparedTemplate:
         else:
             is_cancelled = self._event.status is EventStatus.CANCELLED
             event_box = event_card(self._shown_spec, self._locale, self._fmt, is_cancelled=is_cancelled)
-        fields = ("when", "venue", "venue_url", "month", "day", "months", "dates", "date_count", "weekday")
+        fields = (*event_box._fields[1:], "venue_name", "venue_address")  # all but the title
         values = {name: "" if variant.is_multi_date_invoice else getattr(event_box, name) for name in fields}
         values["calendar"] = self._calendar_note()
         offers_link = self.calendar_method is not None or variant.kind is NoticeKind.PAYMENT_RECORDED
         values["join_url"] = self._join_url if offers_link else ""
-        return {**values, "venue": clean(values["venue"]), "venue_url": clean(values["venue_url"])}
+        places = {name: clean(values[name]) for name in ("venue", "venue_url", "venue_name", "venue_address")}
+        return {**values, **places, "instructions": self._instructions}
 
     def _calendar_note(self) -> str:
         """Return the key of the note on a multi-day event's calendar files, or "" if no note is needed.
@@ -640,6 +646,7 @@ class PreparedTemplate:
         balance = personal.balance
         if self._join_url:
             self._lines.add_join_link(lines, self._join_url)
+        self._lines.add_instructions(lines, self._instructions)
         self._lines.add_tickets(lines, personal.tickets, personal.notice, pictures)
         if balance is not None:
             self._lines.add_sums(lines, balance.sums(), balance.statement.currency)
@@ -684,6 +691,13 @@ def _layout(variant: Variant, custom: CustomText | None) -> Layout:
     if variant.is_donation:  # a donation admits nobody, so it has no calendar file or QR code
         layout = replace(layout, method=None, codes=False, tickets=layout.tickets or layout.codes)
     return layout
+
+
+def _instructions(holder: HolderDetails, kind: NoticeKind) -> tuple[Instruction, ...]:
+    """Return the instructions for a mail that delivers tickets, changes their type or makes them valid."""
+    if not (kind.spec.layout.codes or kind in (NoticeKind.MOVED, NoticeKind.PAYMENT_RECORDED)):
+        return ()
+    return tuple(Instruction(clean(title), mime.without_blanks(text)) for title, text in holder.instructions)
 
 
 def _calendar_method(layout: Layout, status: RegistrationStatus, event: Event) -> str | None:

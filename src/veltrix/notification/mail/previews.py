@@ -30,7 +30,6 @@ from veltrix.domain.validation.event import Fault
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.formatting.formats import format_instant
-from veltrix.formatting.venues import join_url_for
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import Entry, calendar_files
@@ -68,6 +67,7 @@ from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.notices import Notice
 from veltrix.ports.notification.previews import Draft, Letter, MailPreview, Reader, ReplacedNotice, Variable
 from veltrix.ports.notification.settings import NoticeTemplate
+from veltrix.ports.presentation import NO_PRESENTATION, HolderDetails, Presentation
 from veltrix.texts import DEFAULT, LANGUAGES, texts
 
 _SAMPLE_REGISTRATION_ID: Final = "reg_00000000000000000000000000000000"
@@ -142,6 +142,7 @@ class TemplatePreviews:
         registration: Registration,
         reader: Reader,
         branding: Branding = NO_BRANDING,
+        presentation: Presentation = NO_PRESENTATION,
     ) -> MailPreview:
         """Render an organizer's message as the contact of `registration` would receive it."""
         # Build a stand-in notice with sequence number 0, under which `MessageTexts.of` caches the drafts.
@@ -162,6 +163,7 @@ class TemplatePreviews:
         fact = Fact(FactKind.REGISTRATION_CHANGED, event.id, event.organizer)
         person = Person(reader.name, reader.email or _SAMPLE_ADDRESS, reader.locale)
         data = NoticeData(notice, notice.seq, fact, registration, registration.box, event, person)
+        data.presentation = presentation
         renderer = Renderer(
             self.sender,
             _SAMPLE_SIGNER,
@@ -171,6 +173,9 @@ class TemplatePreviews:
         )
         return _parse_preview(renderer.mail(data).content)
 
+    def parse(self, mail: bytes) -> MailPreview:
+        return _parse_preview(mail)
+
     def on_page(
         self,
         draft: Draft,
@@ -179,6 +184,7 @@ class TemplatePreviews:
         seat: int | None,
         name: str,
         link: str,
+        join_url: str,
     ) -> tuple[str, str] | None:
         """Return the subject and HTML of a message that is shown on an order page, or None if rendering
         fails.
@@ -186,14 +192,13 @@ class TemplatePreviews:
         `seat` is the number of the reader's ticket, or None if the reader placed the order.
         """
         locale = locale_of(event, draft.locale)
-        join_url = join_url_for(event, registration, seat)
         variant = Variant(
             NoticeKind.MESSAGE,
             registration.status,
             is_attendee=seat is not None,
             locale=locale,
             today_ms=event.changed_ms,
-            join_url=join_url,
+            holder=HolderDetails(join_url),
         )
         try:
             custom = _compile_cached(draft)
@@ -279,7 +284,6 @@ class TemplatePreviews:
             by_transfer=method is PaymentMethod.TRANSFER, by_online=method is PaymentMethod.ONLINE
         )
         locale = locale_of(event, notice.locale)
-        join_url = join_url_for(event, registration)
         variant = Variant(
             notice.kind,
             status_of(notice.kind),
@@ -287,7 +291,7 @@ class TemplatePreviews:
             locale=locale,
             today_ms=registration.changed_ms,
             details=details,
-            join_url=join_url,
+            holder=HolderDetails(notice.join_url),
         )
         try:
             template = PreparedTemplate(self.texts, event, variant, self.sender, custom, seats.branding)
@@ -394,7 +398,9 @@ def _parse_preview(raw: bytes) -> MailPreview:
     mail = BytesParser(_class=EmailMessage, policy=policy.default).parsebytes(raw)
     plain, html = mail.get_body(("plain",)), mail.get_body(("html",))
     assert plain is not None and html is not None, "every mail has both parts"
-    return MailPreview(str(mail["subject"]), _content(plain), _with_pictures(_content(html), mail))
+    return MailPreview(
+        str(mail["subject"]), _content(plain), _with_pictures(_content(html), mail), str(mail["to"])
+    )
 
 
 def _with_pictures(html: str, mail: EmailMessage) -> str:

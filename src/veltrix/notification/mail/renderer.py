@@ -69,7 +69,6 @@ from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import AddressHashes, PersonalData
 from veltrix.encoding.requested_files import missing_files_text
 from veltrix.formatting.email_addresses import canonical_email, mailable_email
-from veltrix.formatting.venues import join_url_for
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import Entry
@@ -395,8 +394,8 @@ def _variant(
     if data.previous_holder is not None:  # the recipient has transferred the tickets to somebody else
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
-    if join_url := join_url_for(data.event, registration):
-        variant = variant._replace(join_url=join_url, has_new_join_url=changes_only_join_url(data.fact))
+    if any(holder := data.holder_details()):
+        variant = variant._replace(holder=holder, has_new_join_url=changes_only_join_url(data.fact))
     if any(ticket.is_paid_elsewhere for ticket in registration.priced_units(with_ended=True)):
         variant = variant._replace(paid_elsewhere=True)
     if data.fact.reason == APPROVED or person.decline_note:

@@ -35,6 +35,7 @@ from veltrix.formatting.formats import NO_BREAK, format_percents
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import event_deadline
 from veltrix.formatting.mail_environment import mail_wording
+from veltrix.formatting.markdown import markdown_to_text
 from veltrix.formatting.qr_codes import qr_code, ticket_qr_code
 from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.formatting.slot_labels import ticket_kind_label
@@ -48,6 +49,7 @@ from veltrix.notification.mail.mime import (
     measure_lines,
 )
 from veltrix.ports.notification.attachments import Attachment
+from veltrix.ports.presentation import Instruction
 from veltrix.texts import texts
 
 _ROWS_MAX: Final = 500  # size limit of each cache of rendered lines
@@ -417,6 +419,11 @@ class TicketLines:
     def add_join_link(self, lines: Lines, url: str) -> None:
         title = mail_wording(self._language, "links/join_online")
         lines.add(self._texts.file(self._language), title=title, url=url)
+
+    def add_instructions(self, lines: Lines, instructions: Sequence[Instruction]) -> None:
+        for title, text in instructions:
+            for line in filter(None, (title, *markdown_to_text(text).splitlines())):
+                lines.add(self._texts.sentence(self._language), sentence=line)
 
     def add_invoice_links(self, lines: Lines, files: Sequence[Attachment], urls: Sequence[str]) -> None:
         """Add a link for each invoice, preceded by its notes and by an explanation of cancellations."""

@@ -12,15 +12,17 @@ _LOGO_WIDTH: Final = 220
 _LOGO_HEIGHT: Final = 56
 
 
-def branding_values(branding: Branding, base_url: str, *, with_cover: bool) -> dict[str, object]:
+def branding_values(branding: Branding, base_url: str, event: str, *, with_cover: bool) -> dict[str, object]:
     """Return the layout's branding variables, including the event's picture if `with_cover`.
 
-    Mail clients need the logo's size in its tag.
+    Without an uploaded picture, the published `event` has a generated one. Mail clients need
+    the logo's size in its tag.
     """
     branding = branding.with_absolute_links(base_url)
     width, height = branding.logo_width, branding.logo_height
     scale = min(1.0, _LOGO_WIDTH / max(width, 1), _LOGO_HEIGHT / max(height, 1))
     shades = shades_of(branding.colour or _ACCENT)
+    cover = branding.picture or (f"/e/{event}/cover.png" if event else "")
     return {
         "accent": shades.light,
         "accent_dark": shades.dark,
@@ -28,7 +30,7 @@ def branding_values(branding: Branding, base_url: str, *, with_cover: bool) -> d
         "logo": base_url + branding.logo if branding.logo else "",
         "logo_width": str(max(1, round(width * scale))),
         "logo_height": str(max(1, round(height * scale))),
-        "cover": base_url + branding.picture if branding.picture and with_cover else "",
+        "cover": base_url + cover if cover and with_cover else "",
         "has_contact": bool(branding.contact),
         "imprint": branding.imprint,
         "privacy": branding.privacy,

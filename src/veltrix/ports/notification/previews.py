@@ -16,6 +16,7 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.validation.event import Fault
 from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.settings import NoticeTemplate
+from veltrix.ports.presentation import NO_PRESENTATION, Presentation
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +37,7 @@ class MailPreview:
     subject: str
     text: str
     html: str
+    recipient: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +98,7 @@ class ReplacedNotice:
     registration: Registration
     locale: str
     link: str
+    join_url: str
 
 
 class Previews(Protocol):
@@ -143,14 +146,26 @@ class Previews(Protocol):
         registration: Registration,
         reader: Reader,
         branding: Branding = NO_BRANDING,
+        presentation: Presentation = NO_PRESENTATION,
     ) -> MailPreview:
         """Render an organizer's message from valid `drafts` for a registration's contact, with dummy links
         and codes.
         """
         ...
 
+    def parse(self, mail: bytes) -> MailPreview:
+        """Decode a finished mail, with its inline images as data URLs."""
+        ...
+
     def on_page(
-        self, draft: Draft, event: Event, registration: Registration, seat: int | None, name: str, link: str
+        self,
+        draft: Draft,
+        event: Event,
+        registration: Registration,
+        seat: int | None,
+        name: str,
+        link: str,
+        join_url: str,
     ) -> tuple[str, str] | None:
         """Return the subject and safe HTML of a pinned message, or None if it cannot be rendered for this
         event.

@@ -15,6 +15,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.formatting.bank_transfers import BankTransferView
 from veltrix.formatting.mail_cards import EventCard
 from veltrix.messaging.direct_mail_rendering import DirectMail
+from veltrix.ports.presentation import Instruction
 
 
 class RefundSummary(NamedTuple):
@@ -73,6 +74,8 @@ class BookingConfirmedMail(DirectMail):
     url: str
     missing_files: str = ""
     """The reminder to upload files that the form asks for; empty if none is missing."""
+    instructions: tuple[Instruction, ...] = ()
+    """The instructions for the first date."""
 
 
 @dataclass(frozen=True)

@@ -50,6 +50,7 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.bookings import Booking
+from veltrix.records.presentations import PresentationStore
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.series.bookings.bank_transfer import shared_transfer_view
 from veltrix.series.bookings.mail_values import (
@@ -82,8 +83,10 @@ class BookingMails:
         deliverability: DeliverabilityChecker,
         mailer: DirectMailer,
         withheld: WithheldMails,
+        presentations: PresentationStore,
     ) -> None:
         self._withheld = withheld
+        self._presentations = presentations
         self._queries = queries
         self._vault = vault
         self._clock = clock
@@ -235,7 +238,8 @@ class BookingMails:
                 (await self._event_cache.find(first.event)).event, spec=scheduled_for(first, spec)
             )
             shown = replace(first, hold_deadline_ms=shared_deadline_ms(registrations))
-            notice = ReplacedNotice(replaces, event, shown, person.locale, self._page_url(first))
+            join_url = (await self._presentations.find(event)).for_holder(event, first).join_url
+            notice = ReplacedNotice(replaces, event, shown, person.locale, self._page_url(first), join_url)
             mail = replace(mail, replaces=notice)
         await self._mailer.send(
             organizer, person.email, person.name, mail, dedup_key=dedup_key, order=order_of(first)
@@ -260,7 +264,10 @@ class BookingMails:
         ):
             cached = await self._event_cache.latest(registration.event)
             sequence = await latest_sequence(self._queries, cached)
-            entries += calendar_entries(cached.event, registration, None, decrypted.person, sequence)
+            presentation = await self._presentations.find(cached.event)
+            entries += calendar_entries(
+                cached.event, registration, None, decrypted.person, sequence, presentation
+            )
         return entries
 
     async def _payment_mail(
@@ -331,6 +338,8 @@ class BookingMails:
         ]
         details = [_seats_and_addons(registration, spec, fmt) for registration, spec in booked]
         (personal_data,) = await decrypt_registrations(self._vault, [first])
+        event = occurrences[0].event
+        presentation = await self._presentations.find(event)
         return BookingConfirmedMail(
             fmt.language,
             title=_titles(booked, fmt),
@@ -343,6 +352,7 @@ class BookingMails:
                 spec.form, first, replace(personal_data, seats={}), fmt.language
             ),
             practice=first.is_test_mode,
+            instructions=presentation.for_holder(event, first, languages=(fmt.language,)).instructions,
             bank_transfer=shared_transfer_view(occurrences, due_minor, fmt),
             url=self._page_url(first),
             calendar=await self._calendar(booked, RegistrationStatus.CONFIRMED),

@@ -46,6 +46,7 @@ from veltrix.organizers.bulk.actions import BulkActionOperations
 from veltrix.organizers.bulk.job_operations import JobOperations
 from veltrix.organizers.drafts import DraftOperations
 from veltrix.organizers.legal_texts import LegalTextOperations
+from veltrix.organizers.presentations import PresentationOperations
 from veltrix.organizers.privacy.data_export import PersonalDataExportOperations
 from veltrix.organizers.restores import PauseOperations
 from veltrix.organizers.short_links import ShortLinkOperations
@@ -88,6 +89,7 @@ from veltrix.registrations.seat_changes import SeatChanges
 from veltrix.registrations.summaries import SummaryOperations
 from veltrix.series.exports import SeriesExportOperations
 from veltrix.series.operations import SeriesOperations
+from veltrix.series.presentations import SeriesPresentationOperations
 from veltrix.series.rebooking.operations import RebookingOperations
 from veltrix.series.revenue import SeriesRevenueOperations
 from veltrix.series.update_operations import SeriesUpdateOperations
@@ -166,6 +168,7 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
             base.submitter,
             base.system_commands,
             base.stores.brandings,
+            base.stores.presentations,
             series.generator,
             base.sign_ins,
         ),
@@ -376,6 +379,7 @@ def _door(base: Foundation, features: Features) -> list[object]:
 
 def _organizers(base: Foundation, features: Features) -> list[object]:
     short_links = ShortLinkOperations(base.ports, base.settings, base.signer, base.event_cache)
+    presentations = PresentationOperations(base.stores.presentations, features.images, base.submitter.gateway)
     return [
         erasure_operations(base, features),
         PauseOperations(base.ports.queries, base.event_cache, base.system_commands, base.stores.restores),
@@ -391,6 +395,8 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
             features.images,
             AliasChoice(base.ports, base.notification, base.sign_ins.members if base.sign_ins else None),
         ),
+        presentations,
+        SeriesPresentationOperations(base.stores.series, presentations),
         LegalTextOperations(
             base.settings, base.submitter.gateway, base.stores.brandings, base.stores.legal_texts
         ),
@@ -510,6 +516,7 @@ def _messages(base: Foundation, features: Features) -> list[object]:
             base.links,
             base.submitter,
             base.stores.brandings,
+            base.stores.presentations,
             notification,
             notification.previews,
             base.people,

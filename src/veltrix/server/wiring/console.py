@@ -50,6 +50,7 @@ from veltrix.console.organization.branding import BrandingPages
 from veltrix.console.organization.mail_account import MailAccountPages
 from veltrix.console.organization.mail_templates import MailTextPages
 from veltrix.console.organization.restore import RestorePages
+from veltrix.console.organization.saved_mails import SavedMailPages
 from veltrix.console.organization.seller import SellerPages
 from veltrix.console.organization.suppressions import SuppressionPages
 from veltrix.console.organization.webhooks import WebhookPages
@@ -66,8 +67,10 @@ from veltrix.console.series.options import SeriesOptionPages
 from veltrix.console.series.recurrence_pages import RecurrencePages
 from veltrix.console.series.tabs import SeriesTabs
 from veltrix.console.setup.blank_forms import BlankFormPages
+from veltrix.console.setup.cards import CardPages
 from veltrix.console.setup.copies import CopyPages
 from veltrix.console.setup.opening import OpeningPages
+from veltrix.console.setup.presentation_texts import PresentationTextPages
 from veltrix.console.setup.rescheduling import PostponePages
 from veltrix.console.setup.series_updates import LaterDatePages
 from veltrix.console.setup.settings import SettingsPages
@@ -104,6 +107,8 @@ _PAGES: Final = (
     OpeningPages,
     BlankFormPages,
     TranslationPages,
+    CardPages,
+    PresentationTextPages,
     SettingsPages,
     TicketPages,
     SharePages,
@@ -208,7 +213,8 @@ class Console:
             helpers,
             BoxOfficePages(console, base.ports.queries, base.links, base.stores.payment_accounts, devices),
             *([] if openid is None else [openid]),
-            CopyPages(console, copier),
+            CopyPages(console, copier, base.stores.presentations),
+            SavedMailPages(console, base.notification),
             *(pages(console) for pages in _PAGES),
         ]
 

@@ -131,6 +131,7 @@ class MailParts:
             base.deliverability,
             mailer,
             base.stores.withheld_mails,
+            base.stores.presentations,
         )
         self.bounces = BounceHandler(
             base.notification.notification_settings,
@@ -285,7 +286,9 @@ class SeriesParts:
             base.stores.announced_refunds,
             runner,
             self.generator,
-            UpdateRecipients(base.ports, base.links, base.event_cache, mails.series),
+            UpdateRecipients(
+                base.ports, base.links, base.event_cache, mails.series, base.stores.presentations
+            ),
             base.stores.message_barriers,
         )
         self.rebooking = _rebookings(
@@ -675,6 +678,7 @@ def _registration_operations(base: Foundation) -> RegistrationOperations:
         base.booked_occurrences,
         base.billing.bills,
         base.stores.notes,
+        base.stores.presentations,
     )
 
 
@@ -713,6 +717,7 @@ def _images(base: Foundation) -> ImageOperations:
         base.settings,
         base.signer,
         base.stores.brandings,
+        base.stores.presentations,
         base.isolation,
     )
 

@@ -82,6 +82,7 @@ from veltrix.records.locks import Locks
 from veltrix.records.mail_accounts import MailAccountStore
 from veltrix.records.message_barriers import MessageBarrierStore
 from veltrix.records.notes import NoteStore
+from veltrix.records.presentations import PresentationStore
 from veltrix.records.record_webhooks import RecordWebhooks
 from veltrix.records.refund_accounts import RefundAccountStore
 from veltrix.records.restores import RestoreStore
@@ -164,6 +165,7 @@ class Stores:
             ports.documents, ports.queries, signer, ports.entropy, self.restores, self.refund_files
         )
         self.brandings = BrandingStore(ports.documents, signer, ports.entropy, ports.clock)
+        self.presentations = PresentationStore(ports.documents, signer, ports.entropy, ports.clock)
         self.legal_texts = LegalTextStore(ports.documents, signer, ports.entropy, ports.clock)
         self.mail_accounts = MailAccountStore(ports.documents, signer, ports.entropy, ports.clock)
         self.message_barriers = MessageBarrierStore(ports.documents, signer, ports.entropy, ports.clock)

@@ -68,6 +68,7 @@ def page_renderer(base: Foundation, features: Features) -> Pages:
         base.signer,
         base.submitter,
         base.stores.brandings,
+        base.stores.presentations,
         features.registrations.decisions,
         features.registrations.actions,
         base.mail_states,

@@ -91,7 +91,9 @@ class HolderAnnouncements:
         self._pins = pins
         self._previews = previews
 
-    async def load(self, access: RegistrationAccess, name: str, fmt: Formatter) -> list[Announcement]:
+    async def load(
+        self, access: RegistrationAccess, name: str, join_url: str, fmt: Formatter
+    ) -> list[Announcement]:
         """The changes since the reader registered, and the messages pinned for the reader."""
         event = access.cached_event.event
         registration = access.registration
@@ -111,6 +113,8 @@ class HolderAnnouncements:
             drafts = {draft.locale: draft for draft in message_drafts(message.body.texts)}
             draft = drafts[best_tag((fmt.language, event.spec.title.default), drafts) or next(iter(drafts))]
             link = f"{self._links.base_url}/r/{access.link}"
-            if rendered := self._previews.on_page(draft, event, registration, access.seat, name, link):
+            if rendered := self._previews.on_page(
+                draft, event, registration, access.seat, name, link, join_url
+            ):
                 announcements.append(Announcement(rendered[0], Markup(rendered[1])))  # noqa: S704 - rendered Markdown
         return announcements

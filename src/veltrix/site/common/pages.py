@@ -36,13 +36,16 @@ from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.formats import language_of, offered_languages
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import regional
+from veltrix.formatting.markdown import markdown_to_html
 from veltrix.kit.page_files import Bundle, PageFiles, ScriptPart
 from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.branding import NO_BRANDING
 from veltrix.ports.errors import PortError
 from veltrix.ports.notification.accounts import MailState
+from veltrix.ports.presentation import HolderDetails
 from veltrix.ports.system import Clock
-from veltrix.records.brandings import BrandingStore
+from veltrix.records.brandings import BrandingStore, image_path
+from veltrix.records.presentations import PresentationStore
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.countries import country_options
@@ -106,6 +109,7 @@ class Pages:
         signer: Signer,
         submitter: CommandSubmitter,
         brandings: BrandingStore,
+        presentations: PresentationStore,
         decisions: DecisionOperations,
         registrations: RegistrationOperations,
         mail_states: MailStates,
@@ -118,6 +122,7 @@ class Pages:
         self._signer = signer
         self._submitter = submitter
         self._brandings = brandings
+        self._presentations = presentations
         self._decisions = decisions
         self._registrations = registrations
         self.cache = PageCache(clock, settings.current.base_url)
@@ -125,6 +130,7 @@ class Pages:
         self._renderings = SharedRenderings()
         self._environment = self._files.environment
         self._environment.filters["marked"] = render_inline_code
+        self._environment.filters["markdown"] = markdown_to_html
         self._environment.filters["file_name"] = file_name
         self._environment.globals["file_max_bytes"] = limits.ANSWER_FILE_MAX_BYTES
         self._environment.globals["countries"] = country_options
@@ -315,6 +321,24 @@ class Pages:
         """Load the organizer's branding for the event into `request.branding`, which the templates use."""
         request.branding = await self._brandings.find(organizer, event)
         request.mail_state = await self.mail_states.of(organizer)
+
+    async def load_presentation(self, request: HttpRequest, event: Event) -> None:
+        request.presentation = await self._presentations.find_for_page(event)
+
+    async def holder_details(self, request: HttpRequest, access: RegistrationAccess) -> HolderDetails:
+        """Load the presentation, and return what the reader's tickets entitle the reader to see."""
+        event = access.cached_event.event
+        await self.load_presentation(request, event)
+        languages = self.preferred_languages(request)
+        return request.presentation.for_holder(event, access.registration, access.seat, languages)
+
+    def presentation_values(self, request: HttpRequest, event: Event) -> dict[str, Any]:
+        """Return the variables of `presentation.html`."""
+        return {
+            "presentation": request.presentation,
+            "reads": self.preferred_languages(request),
+            "images": image_path(event.organizer, ""),
+        }
 
     def page(
         self, request: HttpRequest, template: str, placeholders: Placeholders | None = None, /, **values: Any

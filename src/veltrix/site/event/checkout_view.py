@@ -47,6 +47,7 @@ from veltrix.site.common.forms import (
     price_field,
     requested_ticket_count,
     ticket_choices,
+    ticket_questions,
 )
 from veltrix.site.common.slot_fields import addon_slots
 from veltrix.site.common.slot_picker import SlotGroup, SlotPicker
@@ -156,6 +157,7 @@ class Checkout:
 
     `values` holds the form fields.
     `applied` is the visitor's access code, and `is_new_code` says that it was entered in this request.
+    `online_types` are the only ticket types that get the link to join, if not all do.
     """
 
     has_several_dates = False
@@ -169,6 +171,7 @@ class Checkout:
         fmt: Formatter,
         *,
         is_new_code: bool = False,
+        online_types: Sequence[str] | None = None,
     ) -> None:
         self.view = view
         self.page = page_view
@@ -178,6 +181,14 @@ class Checkout:
         self._free = free_by_pool(view)
         self._text = texts(fmt.language, "pages")
         self.values = dict(values)
+        self.online_types = online_types
+        self.asks_attendance = self._may_ask_attendance()
+        """Whether the event page's form has one choice between the room and online, instead of quantities."""
+        if self.asks_attendance:
+            default = min(
+                page_view.on_sale, key=lambda ticket: ticket.offer is not TicketTypeAvailability.FREE
+            )
+            self.values.setdefault("s0.category", default.key)
         self._tickets = self._tickets_on_sale(is_new_code=is_new_code)
         self.steps = ticket_types_across_steps(self._spec, self._tickets, fmt.now_ms, self._free, self._code)
         """Each ticket's price step: ["early", "regular"] for two tickets if one early-bird ticket is left."""
@@ -190,6 +201,23 @@ class Checkout:
         self._addons_fit = assign_addons(self.values, admission_types, addons)
         self.slots = SlotSelection(view, self.values, self.steps, fmt)
         self.quote = quote_form(view, self.values, self.steps, applied, fmt)
+
+    def _may_ask_attendance(self) -> bool:
+        """The choice is for one person, and must change nothing else in the form."""
+        if not self.online_types or len(self.page.tickets) == 1 or self._spec.hall or not self._is_plain:
+            return False
+        if "step" in self.values or "invitation" in self.values or self.values.get("redraw") == "tickets":
+            return False
+        if requested_ticket_count(self.values, limits.SEATS_PER_REGISTRATION_MAX) > 1:
+            return False
+        forms = {
+            (
+                ticket.needs_approval,
+                *(asked.key for asked in ticket_questions(self._spec.form, (ticket.key,))),
+            )
+            for ticket in self.page.on_sale
+        }
+        return len(forms) == 1
 
     @cached_property
     def _max_items(self) -> int:
@@ -280,15 +308,14 @@ class Checkout:
 
     @property
     def is_one_step(self) -> bool:
-        """Whether there is nothing to choose or pay, so that the event page has the form."""
+        """Whether the event page has the form: there are no quantities to choose and nothing to pay."""
+        return self._is_plain and bool(self._tickets) and (self.asks_attendance or len(self.ticket_rows) <= 1)
+
+    @property
+    def _is_plain(self) -> bool:
+        """Whether all tickets are free, for one person, and need no add-on, slot or code."""
         page = self.page
-        if (
-            page.closed
-            or page.addons
-            or self._spec.slot_rows
-            or not self._tickets
-            or len(self.ticket_rows) > 1
-        ):
+        if page.closed or page.addons or self._spec.slot_rows:
             return False
         return not (
             self.needs_code

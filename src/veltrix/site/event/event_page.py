@@ -367,6 +367,7 @@ class EventPages:
             waitlist is not None and view.waiting >= waitlist.size,
             request.branding,
             request.mail_state,
+            request.presentation,
             request.embedding_sites,
             request.test_mode_notice,
             request.course,
@@ -575,7 +576,10 @@ class EventPages:
         fmt = self._pages.formatter(request)
         values = _with_invitee(values, request.invitee)
         page_view = offered_page(request, event, view, values, code.applied, fmt)
-        checkout = Checkout(view, page_view, values, code.applied, fmt, is_new_code=code.is_new)
+        online_types = request.presentation.online_types(event.spec)
+        checkout = Checkout(
+            view, page_view, values, code.applied, fmt, is_new_code=code.is_new, online_types=online_types
+        )
         obstacle = checkout.obstacle if step == _DETAILS and not (page_view.closed or code.is_new) else ""
         has_form = checkout.is_one_step and not _shows_seats_only(request)
         is_details = step == _DETAILS and not (page_view.closed or obstacle or code.fault or code.is_new)
@@ -625,6 +629,7 @@ class EventPages:
         language = self._pages.language(request)
         branding = request.branding
         return {
+            **self._pages.presentation_values(request, event),
             "spec": event.spec,
             "path": request.scope["path"] if is_preview else public_path,
             "is_preview": is_preview,

@@ -98,6 +98,8 @@ class EventViews:
         """Store the event's page settings on the request, and return the event as this visitor may see it."""
         request.use_event_languages(view.event.spec)
         await self._pages.load_branding(request, view.event.organizer, view.event.id)
+        if request.invitee or not (view.event.spec.invited_only and view.event.spec.hides_details):
+            await self._pages.load_presentation(request, view.event)
         details = await self._details.offered(view.event.organizer)
         request.invoice_form_settings = None if details is None else details.buyer_form
         request.course = course

@@ -1,10 +1,11 @@
 """Promotional material that links to an event's page: QR codes and PDF posters for the organizer, and the
-Open Graph image that messengers show with a link."""
+images that messengers and mails show."""
 
 from __future__ import annotations
 
 import asyncio
 import hashlib
+from collections.abc import Mapping
 from datetime import date
 from typing import Final
 
@@ -32,6 +33,7 @@ from veltrix.series.records import SeriesStore
 from veltrix.series.slugs import series_path
 from veltrix.site.common.cover_images import event_cover
 from veltrix.site.common.event_summary import event_venue
+from veltrix.texts import DEFAULT
 from veltrix.web.authorization import Audience
 from veltrix.web.disconnects import cancel_on_disconnect
 from veltrix.web.links import Links
@@ -142,20 +144,30 @@ class PosterOperations:
 
     @html_page("GET", "/e/{event}/preview.png", "eventPreview", Audience.EVERYBODY)
     async def preview(self, request: HttpRequest) -> HttpResponse:
-        """Serve the image that messengers show with a link to the event.
+        """Serve the image that messengers show with a link to the event."""
+        event, branding = await self._public_event(request)
+        template_data = poster_data(event, branding, url_language(request.scope))
+        return await self._image(event, f"{event.id}.{template_data['language']}", "preview", template_data)
 
-        The image is stored per language, and rendered again only when its content changes.
-        """
+    @html_page("GET", "/e/{event}/cover.png", "eventMailCover", Audience.EVERYBODY)
+    async def cover(self, request: HttpRequest) -> HttpResponse:
+        """Serve the generated cover for mails."""
+        event, branding = await self._public_event(request)
+        template_data = {"language": DEFAULT, "title": "", "picture": event_cover(event, branding.colour)}
+        return await self._image(event, f"{event.id}.cover", "cover", template_data)
+
+    async def _public_event(self, request: HttpRequest) -> tuple[Event, Branding]:
         event_id = request.params["event"]
         view = await self._ports.queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        event = view.event.public_view()
-        template_data = poster_data(
-            event, await self._brandings.find(event.organizer, event.id), url_language(request.scope)
-        )
+        return view.event.public_view(), await self._brandings.find(view.event.organizer, event_id)
+
+    async def _image(
+        self, event: Event, record_id: str, template: str, template_data: Mapping[str, object]
+    ) -> HttpResponse:
+        """Serve a stored image, which is rendered again only when its content changes."""
         content_hash = hashlib.sha256(msgspec.json.encode(template_data)).hexdigest()
-        record_id = f"{event.id}.{template_data['language']}"
         stored = await self._preview_images.get(event.organizer, record_id)
         if stored is None or stored.value.shows != content_hash:
             # Anybody can request this URL, so render only one image at a time, and queue no requests.
@@ -163,7 +175,7 @@ class PosterOperations:
                 raise Problem("overloaded").retry_after(_RETRY_S)
             async with self._render_lock:
                 image = StoredPreviewImage(
-                    content_hash, await render_png(self._isolation, "preview", template_data, _DPI)
+                    content_hash, await render_png(self._isolation, template, template_data, _DPI)
                 )
             now_ms = self._ports.clock.now_ms()
             await self._preview_images.put(event.organizer, record_id, stored, image, now_ms, event=event.id)

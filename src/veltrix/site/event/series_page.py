@@ -134,6 +134,7 @@ class SeriesPages:
         # The first of these occurrences supplies the branding, texts and tickets of the page.
         featured = next_events or [await self._last_occurrence(series)]
         await self._pages.load_branding(request, organizer, featured[0].event.id)
+        await self._pages.load_presentation(request, featured[0].event)
         event, language = self._pages.translated(request, featured[0].event), self._pages.language(request)
         page_view = event_view(event, language, now_ms, featured[0].pools, featured[0].waiting)
         course = (
@@ -150,6 +151,8 @@ class SeriesPages:
         ]
         # A series with only a few upcoming occurrences lists them all instead of showing a calendar.
         short_list = await self._short_list(request, upcoming, course_state) if next_events else []
+        # Occurrences may have moved from their planned start (`at`), so the rule describes the actual times.
+        moves = ((occurrence.at, occurrence.starts) for occurrence in upcoming)
         response = self._pages.page(
             request,
             "series.html",
@@ -173,6 +176,7 @@ class SeriesPages:
             here=page_path,
             frame_path=request.scope["path"],
             code=code,
+            **self._pages.presentation_values(request, event),
             cover=Markup(cover_svg(series_id, request.branding.colour)),  # noqa: S704 - contains no user input
             feed=feed_url,
             subscribe=f"webcal://{feed_url.partition('://')[2]}",

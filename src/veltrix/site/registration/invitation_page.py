@@ -87,6 +87,7 @@ class InvitationPages:
         pages = self._pages
         view = as_invited(opened.view, request.invitee)
         await pages.load_branding(request, view.event.organizer, view.event.id)
+        await pages.load_presentation(request, view.event)
         event = pages.translated(request, view.event)
         fmt = pages.formatter(request)
         page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting, may_wait=True)
@@ -105,6 +106,7 @@ class InvitationPages:
             facts=event_facts(event.spec, fmt),
             cover=Markup(event_cover(event, request.branding.colour)),  # noqa: S704 - contains no user input
             invitee=request.invitee,
+            **pages.presentation_values(request, event),
             message=paragraphs(opened.message),
             state=_state(opened),
             is_over=event.status in (EventStatus.CANCELLED, EventStatus.ENDED),

@@ -34,7 +34,6 @@ from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.slot_labels import ticket_kind_label
-from veltrix.formatting.venues import join_url_for
 from veltrix.invitations.added_tickets import AddedTickets
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.payments.online.lifecycle import OnlinePayments
@@ -368,15 +367,13 @@ class RegistrationRenderer:
         may_change_address = view.may_change and not (registration.has_fixed_address and access.seat is None)
         return {
             **sections,
+            **await self._private_values(request, access, name, fmt),
             "page": page,
             "schedules": schedules,
             "has_missed_slots": action == "register" and _has_missed_slots(registration),
             "dialogs": page.dialogs,
             "done": action,
             "awaits_mail": action in _MAILING_ACTIONS and mail_problem is DeliveryProblem.NONE,
-            "join_url": join_url_for(event, access.registration, access.seat),
-            "announcements": await self._announcements.load(access, name, fmt),
-            "hides_details": event.spec.invited_only and event.spec.hides_details,
             "it": view,
             "reader_name": view.name,
             "trouble": mail_problem.value,
@@ -386,6 +383,20 @@ class RegistrationRenderer:
             "needs_mail_code": view.may_change and not access.seat and needs_mail_code(access.registration),
             "version": access.registration.version,
             "wallets": wallets_for_device(request.headers, self._settings.current.wallets),
+        }
+
+    async def _private_values(
+        self, request: HttpRequest, access: RegistrationAccess, name: str, fmt: Formatter
+    ) -> dict[str, Any]:
+        """Return what the event tells its guests, but not the public."""
+        event = access.cached_event.event
+        holder = await self._pages.holder_details(request, access)
+        hides_details = event.spec.invited_only and event.spec.hides_details
+        return {
+            "holder": holder,
+            "announcements": await self._announcements.load(access, name, holder.join_url, fmt),
+            "hides_details": hides_details,
+            **(self._pages.presentation_values(request, event) if hides_details else {}),
         }
 
     async def _former_holder_values(

@@ -23,7 +23,6 @@ from veltrix.formatting.ical import (
 )
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.formatting.schedules import list_days
-from veltrix.formatting.venues import join_url_for
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.isolation import Isolation
@@ -86,6 +85,7 @@ class TicketDownloads:
         language = self._pages.language(request)
         event_sequence = await latest_sequence(self._queries, access.cached_event)
         uid, sequence = entry_identity(access.registration.id, access.seat, tickets.contact, event_sequence)
+        holder = await self._pages.holder_details(request, access)
         calendar = new_calendar("PUBLISH")
         # An event with several days or time slots can have a calendar entry for each.
         for period_uid, period, cancelled in calendar_periods(spec, uid, tickets.schedule):
@@ -96,7 +96,7 @@ class TicketDownloads:
                 self._links.event_page(tickets.event.id),
                 cancelled=cancelled,
                 postponed=postponement_label(period, language),
-                join_url=join_url_for(tickets.event, access.registration),
+                join_url=holder.join_url,
             )
             entry.add("uid", period_uid)
             entry.add("sequence", sequence)

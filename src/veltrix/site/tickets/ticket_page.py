@@ -13,7 +13,7 @@ from veltrix.domain.passes import pass_terms_of
 from veltrix.domain.slots.schedule import as_scheduled
 from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.formatting.formats import local_day
-from veltrix.formatting.venues import is_joined_by_link, join_url_for
+from veltrix.formatting.venues import is_joined_by_link
 from veltrix.ports.system import Clock
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.announcements import HolderAnnouncements
@@ -68,6 +68,7 @@ class TicketPage:
         awaits_check_in = is_today(tickets.event, self._clock.now_ms()) and not all(
             ticket.checked_in for ticket in tickets.ticket_views
         )
+        holder = await pages.holder_details(request, tickets.access)
         return pages.page(
             request,
             "tickets.html",
@@ -76,9 +77,9 @@ class TicketPage:
             event=event_view(tickets.event, language, self._clock.now_ms()),
             facts=facts,
             announcements=await self._announcements.load(
-                tickets.access, tickets.view.name, pages.formatter(request)
+                tickets.access, tickets.view.name, holder.join_url, pages.formatter(request)
             ),
-            join_url=join_url_for(tickets.event, registration),
+            holder=holder,
             days=validity_by_ticket,
             day=next(iter(validity_by_ticket.values())) if len({*validity_by_ticket.values()}) == 1 else None,
             link=tickets.access.link,

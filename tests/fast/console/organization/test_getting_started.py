@@ -50,7 +50,7 @@ async def test_seller_details_and_legal_texts_are_saved_in_one_dialog():
         ada = await sign_in()
         event = f"/console/events/{await platform.open_event()}"
         path = f"/console/legal?back={event}"
-        assert 'value="owner@example.org"' in await ada.open(path)
+        assert 'value="owner@example.org"' not in await ada.open(path)
         fields = {"name": "Pottery", "address": "Quay 1, Hamburg", "contact": "a@example.org"}
         fields |= {"imprint": "Pottery\r\nQuay 1", "privacy": "example.org/privacy", "terms": "ä" * 20_000}
         for mistake in ({"contact": "nobody"}, {"privacy": "ftp://ours"}):

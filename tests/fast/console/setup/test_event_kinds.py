@@ -180,7 +180,7 @@ async def test_the_checklist_of_a_series_changes_and_opens_all_dates():
         )
         assert member.page.url.path == f"/console/series/{series}"
         await member.open(opening_path)
-        await member.send({})
+        assert "Share this link" in await member.send({})
         await asyncio.sleep(10)
         assert {date["status"] for date in await fetch_dates(platform, series)} == {"open"}
         assert (await platform.organizer.get(f"/v1/series/{series}")).json()["open"]

@@ -75,7 +75,7 @@ EXEMPT_STORES_BY_REASON = {
         attempts audit blank_form branding code-repair creator outdated-translation
         door_device door_link draft identity identity-member image invoice_details
         invoice_prefix passkey passkey-answer payment_account preview print-design series short-address
-        bounce_inbox legal_text mail_account series-slug sponsors website
+        bounce_inbox legal_text mail_account presentation series-slug sponsors website
         access.api_keys ledger.events members.members members.sign_ins members.sessions outreach.endpoints
         outreach.secrets outreach.templates vault.master_key
     """,

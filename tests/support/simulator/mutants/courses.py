@@ -186,8 +186,8 @@ MUTANTS = (
         ),
         Patch(
             "veltrix.notification.mail.prepared_template",
-            'variant.join_url if holds_ticket and layout.method != CANCEL else ""',
-            "variant.join_url",
+            "variant.holder if holds_ticket and layout.method != CANCEL else NO_HOLDER",
+            "variant.holder",
         ),
         Patch("veltrix.notification.mail.prepared_template", "if offers_link else", "if True else"),
     ),

@@ -27,7 +27,7 @@ SET_FIELDS = """for (const [name, value] of Object.entries(VALUES)) {
 EVENT = {"title": "Harbour Conference", "begins": "2031-03-18T09:00", "ends": "2031-03-19T17:00"}
 EVENT |= {"venue": "Dock 5, Hamburg", "seats": "250", "price": "249", "pay": "online transfer"}
 SELLER = {"address": "Kai 1, 20457 Hamburg", "imprint": "Harbour Events, Kai 1, Hamburg"}
-SELLER |= {"privacy": "example.org/privacy", "terms": "# Terms\nBe nice."}
+SELLER |= {"contact": "office@example.org", "privacy": "example.org/privacy", "terms": "# Terms\nBe nice."}
 
 
 class Walkthrough:

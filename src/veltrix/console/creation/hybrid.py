@@ -1,0 +1,39 @@
+"""Gives a new event with a venue and a link its two kinds of attendance, each with its own limit."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from veltrix.console.common.pages import Fields
+from veltrix.console.setup.event_presets import standard_text
+from veltrix.domain import limits
+from veltrix.domain.events.event import Text
+from veltrix.formatting.number_parsing import parse_count
+from veltrix.formatting.venues import Attendance, attendance_with
+
+ONLINE: Final = "online"
+"""The key of the online ticket type and of its pool."""
+
+
+def is_hybrid(event: dict[str, Any]) -> bool:
+    if "venue" not in event or "join_url" not in event:
+        return False
+    return attendance_with(Text(**event["venue"]), event["join_url"]) is Attendance.HYBRID
+
+
+def with_online_ticket(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
+    """Add an online ticket at the regular price to the request body of a new event."""
+    languages, seats = event["languages"], fields.get("online_seats", "").strip()
+    *early, regular = event["categories"]
+    room = regular | {"title": standard_text(languages, "event_tickets", "room")}
+    online = regular | {
+        "key": ONLINE,
+        "title": standard_text(languages, "event_tickets", ONLINE),
+        "pools": [ONLINE],
+    }
+    online.pop("after", None)
+    pool = {"key": ONLINE, "capacity": parse_count(seats) if seats else limits.ONLINE_SEATS}
+    hybrid = event | {"pools": [*event["pools"], pool], "categories": [*early, room, online]}
+    if "waitlist" in event:  # with "strict", a queue for the room would announce a waitlist to online guests
+        hybrid["waitlist"] = event["waitlist"] | {"mode": "skip"}
+    return hybrid

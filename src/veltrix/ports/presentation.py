@@ -1,0 +1,150 @@
+"""What an event shows and no rule reads, and the part of it that one ticket holder gets.
+
+The registration service stores the presentation beside the ledger, and the notification service reads it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import Final, NamedTuple, Protocol
+
+import msgspec
+
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
+from veltrix.domain.orders.registration import Registration, Ticket
+from veltrix.formatting.venues import Attendance, attendance_of, may_join
+
+
+class Card(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A speaker, host or sponsor. `picture` is the name of an uploaded image."""
+
+    key: str
+    name: str
+    line: Text | None = None
+    url: str = ""
+    picture: str = ""
+
+
+class Section(msgspec.Struct, frozen=True, omit_defaults=True):
+    key: str
+    title: Text
+    logos: bool = False
+    cards: tuple[Card, ...] = ()
+
+
+class Instruction(NamedTuple):
+    """A text in Markdown. `title` names its ticket type if the reader has several types."""
+
+    title: str
+    text: str
+
+
+class HolderDetails(NamedTuple):
+    """What only the holder of a valid ticket may see."""
+
+    join_url: str = ""
+    instructions: tuple[Instruction, ...] = ()
+    attends_online: bool = False
+    """Whether all of the reader's tickets are online tickets of a hybrid event."""
+
+
+NO_HOLDER: Final = HolderDetails()
+
+
+class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
+    sections: tuple[Section, ...] = ()
+    instructions: Text | None = None
+    category_instructions: dict[str, Text] = {}
+    join_categories: tuple[str, ...] | None = None
+    """The ticket types that get a hybrid event's link to join; None for all."""
+
+    def pictures(self) -> set[str]:
+        return {card.picture for section in self.sections for card in section.cards if card.picture}
+
+    def online_types(self, spec: EventSpec) -> tuple[str, ...] | None:
+        """Return the ticket types that get the link to join, or None for all.
+
+        Everybody gets the link after the event has lost its venue, or all of the named types.
+        """
+        named = self.join_categories
+        if named is None or spec.join_url is None or attendance_of(spec) is not Attendance.HYBRID:
+            return None
+        if named and not any(map(spec.ticket_type, named)):
+            return None
+        return tuple(each.key for each in spec.categories if _listed_step(spec, each.key, named))
+
+    def for_holder(
+        self,
+        event: Event,
+        registration: Registration,
+        seats: Collection[int] | int | None = None,
+        languages: Sequence[str] = (),
+    ) -> HolderDetails:
+        """Return the details for the holder of these ticket numbers, or else for the order's contact."""
+        spec = event.spec
+        if not (spec.join_url or self.instructions or self.category_instructions):
+            return NO_HOLDER
+        if spec.sells_passes or event.status is EventStatus.CANCELLED or not may_join(event, registration):
+            return NO_HOLDER
+        items = _held_items(registration, (seats,) if isinstance(seats, int) else seats)
+        if not items:
+            return NO_HOLDER
+        held_types = list(dict.fromkeys(item.category for item in items))
+        online_types = self.online_types(spec)
+        gets_link = online_types is None or any(key in online_types for key in held_types)
+        return HolderDetails(
+            (spec.join_url or "") if gets_link else "",
+            self._instructions(spec, held_types, languages),
+            attends_online=all(item.category in (online_types or ()) for item in items if item.admits),
+        )
+
+    def _instructions(
+        self, spec: EventSpec, held_types: Sequence[str], languages: Sequence[str]
+    ) -> tuple[Instruction, ...]:
+        instructions = [Instruction("", self.instructions.best(*languages))] if self.instructions else []
+        keys = dict.fromkeys(_listed_step(spec, key, self.category_instructions) for key in held_types)
+        for ticket_type in filter(None, map(spec.ticket_type, keys)):
+            title = ticket_type.title.best(*languages) if len(keys) > 1 else ""
+            instructions.append(
+                Instruction(title, self.category_instructions[ticket_type.key].best(*languages))
+            )
+        return tuple(instructions)
+
+
+NO_PRESENTATION: Final = Presentation()
+TEXT_FIELDS: Final = tuple(
+    field.name for field in msgspec.structs.fields(Presentation) if field.type == Text | None
+)
+"""The fields with a single text. The API validates each, and the console has a dialog for each."""
+
+
+def _listed_step(spec: EventSpec, key: str, listed: Collection[str]) -> str:
+    """Return the listed key that applies to a ticket type: its own, a later price step's, or none."""
+    step = spec.ticket_type(key) if listed else None
+    unvisited = {each.after: each for each in reversed(spec.categories)}
+    while step is not None and step.key not in listed:
+        later = unvisited.pop(step.key, None)
+        # A follower with other seats, such as online tickets once the room is full, is no price step.
+        step = later if later and set(later.pools) <= set(step.pools) else None
+    return step.key if step else ""
+
+
+def _held_items(registration: Registration, seats: Collection[int] | None) -> list[Ticket]:
+    """Return the reader's tickets with their add-ons, without add-ons that wait for a place or a payment."""
+    numbers = {
+        ticket.number
+        for ticket in registration.tickets()
+        if (not ticket.is_transferred if seats is None else ticket.number in seats)
+    }
+    return [
+        item
+        for item in registration.places()
+        if (item.addon.ticket if item.addon else item.number) in numbers
+        if item.has_place and item.held_until_ms is None
+    ]
+
+
+class Presentations(Protocol):
+    async def find(self, event: Event) -> Presentation:
+        """Return the presentation, which may be `limits.BRANDING_FRESH_S` old. Raises `PortError`."""
+        ...
