@@ -47,8 +47,8 @@ from veltrix.tasks.kinds import PAYMENT_ACCOUNT_PAGE, Task, TaskKind
 from veltrix.tasks.unsellable import (
     is_locked_by_expired_codes,
     oversized_ticket_types,
-    unbookable_rooms,
     ticket_types_without_entrance,
+    unbookable_rooms,
     unsellable_seats,
     unsellable_slot_places,
 )

@@ -68,6 +68,8 @@ def unbookable_rooms(spec: EventSpec) -> int:
                     sizes.add(size)
             count += max(sizes) < row.min_people
     return count
+
+
 def ticket_types_without_entrance(spec: EventSpec) -> int:
     """Count the ticket types that no check-in list admits, except those that are valid only for slots."""
     if not spec.check_in_lists:

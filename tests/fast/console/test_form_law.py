@@ -4,12 +4,14 @@
 """
 
 import os
+from dataclasses import replace
 
 import pytest
 
 from tests.support.form_law.discovery import find_forms, route_name
 from tests.support.form_law.law import breaches_of
 from tests.support.form_law.sample import create_sample
+from tests.support.form_law.states import STATES
 from tests.support.form_law.table import EXCEPTIONS, UNREACHED, matching
 from tests.support.growth.installation import run_on_virtual_time
 from tests.support.platform import Platform
@@ -36,11 +38,14 @@ def forms(sample):
 
 
 def test_the_sample_data_shows_a_form_of_every_route(forms):
-    assert ROUTES - {form.route for form in forms} == set(UNREACHED)
+    assert ROUTES - {form.route for form in forms} == {*STATES, *UNREACHED}
 
 
 @pytest.mark.parametrize("route", sorted(ROUTES - UNREACHED.keys()))
 def test_forms_obey_the_law(sample, forms, route):
+    if route in STATES:
+        sample = replace(sample, state=STATES[route])
+        forms = run_on_virtual_time(find_forms(sample))
     prefix = os.environ.get("FORMS", "")
     chosen = [form for form in forms if form.route == route and form.name.startswith(prefix)]
     assert chosen

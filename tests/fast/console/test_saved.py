@@ -10,6 +10,7 @@ from tests.support.invoices.business import ADDRESS, SELLER, post_payment, regis
 from tests.support.platform import EVENT, order_body
 from tests.support.printing import pages_of, text_of
 from veltrix.domain import limits
+from veltrix.events.operations import EventOperations
 
 
 class Organizer:
@@ -59,6 +60,22 @@ async def test_a_late_quantity_limits_the_sale_and_survives_changes_of_the_seats
         orders = [(await platform.register(event, order_body(name))).json() for name in ("Al", "Bo", "Cy")]
         statuses = [order["registration"]["status"] for order in orders]
         assert statuses == ["confirmed", "confirmed", "waitlisted"]
+
+
+@pytest.mark.parametrize(("ordered", "text"), [("vip", "Saved."), ("std", "had no limit when")])
+async def test_an_order_overtakes_a_late_quantity(ordered, text, monkeypatch):
+    async with organizer_of() as organizer:
+        find_unordered, orders = EventOperations._unordered_types, [order_body(category=ordered)]
+
+        async def find_and_order(*arguments):
+            found = await find_unordered(*arguments)
+            if orders:
+                (await organizer.platform.register(organizer.event, orders.pop())).raise_for_status()
+            return found
+
+        monkeypatch.setattr(EventOperations, "_unordered_types", find_and_order)
+        assert text in (await organizer.post("/tickets", {"t0.key": "std", "t0.seats": "2"})).text
+        assert not orders
 
 
 async def test_a_new_hall_keeps_the_choice_of_seats():

@@ -75,6 +75,10 @@ async def test_choices_countries_phones_and_invoices_are_found(writer):
         assert await found("soup") == "Ada"
 
 
+def test_a_ticket_number_does_not_find_an_equal_answer():
+    assert not word_pattern("#42#", "#42#", "#42#", {}).search(search_text.answer_mark("shoes", "42"))
+
+
 def finds(query, stored):
     return bool(word_pattern(query, query, query, {}).search(search_text.spellings(["Ada", stored])))
 

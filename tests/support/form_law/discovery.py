@@ -111,6 +111,9 @@ class _Search:
 async def find_forms(sample: Sample) -> list[FoundForm]:
     async with running_copy(sample) as console:
         search = _Search(console)
+        if sample.state:
+            await search.collect(await console.open(console.state_path))
+            return search.found
         for path in sample.preferred_paths:
             await search.collect(await console.open(path))
         await search.follow_links(sample.start_paths)

@@ -44,9 +44,11 @@ def doubtful_values(field: Field) -> list[str]:
     if field.kind in _TIME_FORMATS:
         return [*values, _BY_KIND[field.kind].replace("2031", "1931")]
     if field.kind == "number":
-        return [*values, field.attributes.get("max", "900")]
+        return [*values, field.attributes.get("max", "9000")]
     if field.is_numeric:
         return [*values, "abc", "900"]
+    if field.kind == "text":
+        values.append("Зал")  # has no slug
     if "maxlength" in field.attributes:
         return values
     return [*values, text_of_length(field, 21_000 if field.kind == "textarea" else 2_100)]

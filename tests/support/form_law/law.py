@@ -126,7 +126,9 @@ class _Trial:
         form = await self._open() if self._found.form.fields else self._found.form
         with _api_writes(self._console) as written:
             page = await self._send(form, self._completed(form, {}))
-        if page.response.is_server_error or (page.response.is_error and form.values):
+        # A button may be refused in the sample data, but not in the state that was made for it.
+        must_accept = form.values or self._console.sample.state
+        if page.response.is_server_error or (page.response.is_error and must_accept):
             yield f"form is never accepted: {page.errors}"
         elif page.confirmation not in ("", "unchanged") and not written and not self._is_setting:
             yield f"form did nothing, but says {page.confirmation}"

@@ -9,12 +9,15 @@ ACTIONS = (
     "(add|cancel|check|choose|copy|create|import|invite|make|preview|settle|start|upload|write).*",
     "answerApplications|changeFinances.*|changeSuppressions|chosenPeople|keysForm|manageDoors.*|postpone.*",
     "passkeyForm|personAction (?!edit|note).*|saveDays|saveSetting item|saveTickets [txcb]|seriesAction.*",
-    "savePaymentAccount.*|setPriceArea.*|changeSeatingPlan.*|teamForm",
+    "savePaymentAccount.*|setPriceArea.*|changeSeatingPlan.*|signIn.*|teamForm",
 )
 """The forms that do or add something. All others edit what they show."""
 
 DUPLICATES = ("createEvent event", "printForm print", "saveMailAccount")
 """The forms that are tried under another name."""
+
+POSTED_PAGES = {".*/seating/area": {"selection": "A: 1"}}
+"""The pages that another form opens, by path, with what that form sends."""
 
 UNSAVED = (
     "printForm.*: (category|status|skip|paper|for_all)",
@@ -29,7 +32,7 @@ BOOKKEEPING = (r".*/(version|\w+ed_at|changes|decision)(/.*)?",)
 
 EXAMPLES = {
     "printForm.*: (width|height)": "70",
-    "changeSeatingPlan.*: selection": "A: 1",
+    "(changeSeatingPlan|setPriceArea).*: selection": "A: 1",
     "changeMessage.*: when": "before_start",
     "changeSeriesCalendar: until": "2031-07-01",
     "changeSlots: minutes": "20",
@@ -72,6 +75,7 @@ COMPANIONS = {
     },
     "previewEndOfTickets: (subject|text).en": {"subject.en": "News", "text.en": "Hello"},
     "changeWebhook: form": {"url": "https://hooks.example.org/public"},
+    "setPriceArea.*: form": {"title": "Balcony"},
     "chosenPeople: form": {"action": "download"},
     "(changeSeriesCalendar|makeSeries|saveDays): form": {"step": "save"},
     ".*: position.1": {"repeat": "month_weeks"},
@@ -117,8 +121,9 @@ COMPANIONS = {
 """What else is entered with a field, or always if the field is "form". A row's prefix is left out."""
 
 _DEFAULT = "An empty field stands for the default, which the form then shows."
-_ONE_RULE = "The fields make one rule, from which the dates follow. One message below them names its parts."
-_SAME_MEANING = "The list is written in another way."
+_HIDDEN = "The form hides the fields that no longer apply."
+_NO_API = "Signing in is not part of the API, which the law watches."
+_SAME_MEANING = "The same value is written in another way."
 EXCEPTIONS = {
     "changeSlots: min_people is saved as '', .*": _DEFAULT,
     "changeSlots: (minutes|pause) (changes times|is saved as '3').*": "The times list the new slots.",
@@ -126,25 +131,28 @@ EXCEPTIONS = {
     "saveSeatingText: hall leaves /pools/.*": "The first plan turns the event's seats into a price area.",
     r"saveTickets t-row: \S+ leaves /categories/box/(after|pools) .*": "A published step or pool stays.",
     "saveTickets x-row: x0.who leaves .*/needs_code .*": "The lock moves from a code to its ticket type.",
-    "changeSeriesCalendar: (add is saved|every is saved as ''|day_numbers is saved as 'x).*": _ONE_RULE,
-    r"changeSeriesCalendar: \S+ (changes (repeat|on.|day.|position.|count)|leaves /rule).*": _ONE_RULE,
-    **{
-        f"{route}: (on.* is lost .*|.* Check the numbers and the last day.)": _ONE_RULE
-        for route in ("changeSeriesCalendar", "makeSeries", "saveDays")
-    },
-    "saveDays: count is not named .* up to 60 days.": _ONE_RULE,
+    "changeSeriesCalendar: add is saved as '2031.*": "An added date gets a checkbox.",
+    "changeSeriesCalendar: every is saved as '', .*": _DEFAULT,
+    r"changeSeriesCalendar: \S+ changes on\..*": "The dates follow from the rule, and are previewed.",
+    r"changeSeriesCalendar: (repeat changes (day|position)\.|(end|until) changes count).*": _HIDDEN,
+    r"changeSeriesCalendar: \S+ leaves /rule as FREQ=WEEKLY;BYDAY=TU;COUNT=3, .*": _SAME_MEANING,
+    r"saveMailAccount 1: \S*host is saved as .*, but shows 'xn--.*": _SAME_MEANING,
+    "checkTicket ticket: (form is never accepted|ticket is not named .*): Invalid ticket.*": (
+        "The law knows no ticket's code, and the verdict names the code."
+    ),
     "saveLanguages: language.en leaves /languages .*": _SAME_MEANING,
     r"saveSetting (languages|reminders): \S+ leaves /\1 .*": _SAME_MEANING,
     "saveSetting methods: transfer leaves /payment/transfer/.*": "The whole account is removed.",
-    "checkTicket ticket: form is never accepted: Invalid ticket.*": "The law knows no ticket's code.",
-    "passkeyForm: .*The passkey was not accepted.*": "Only a browser's script creates a passkey.",
-    "passkeyForm remove: form did nothing.*": "Passkeys are not part of the API, which the law watches.",
+    "passkeyForm: (?!.* is lost).*The passkey was not accepted.*": "Only a script creates a passkey.",
+    "passkeyForm remove: form did nothing.*": _NO_API,
+    "endSessions: form did nothing.*": _NO_API,
+    "signInMail: form did nothing.*": _NO_API,
     "printForm certificates print: (heading|text) is saved as '', .*": _DEFAULT,
     "saveInvoices seller: country is saved as '', .*": "The VAT ID then names the country.",
     "saveSeriesOption warning: days is saved as '', .*": _DEFAULT,
     "saveSeriesOption warning: people changes days .*": "Without a number, the warning is off.",
     r"saveSetting \w+: \w*(days|seats|percent) is saved as '', .*": _DEFAULT,
-    "saveSetting question: q0.(kind changes q0.m.._age|each changes q0.ticket).*": "The form hides them.",
+    "saveSetting question: q0.(kind changes q0.m.._age|each changes q0.ticket).*": _HIDDEN,
     "saveSetting question: q0.choices is saved .*": "Each saved choice gets a field of its own.",
     "saveSetting refunds: (terms changes back|(returning_until|back.*) is lost).*": "A preset sets them.",
     r"saveTickets \S+: (x0.seats|seats_each) is saved as '', .*": _DEFAULT,
@@ -159,15 +167,8 @@ EXCEPTIONS = {
 
 UNREACHED = {
     **dict.fromkeys(("savePrivacy", "saveProgramme", "saveSettings"), "only pages of release 0.7 have it"),
-    **dict.fromkeys(("signInForm", "signInMail", "signInPasskey"), "a signed-in member does not see it"),
-    **dict.fromkeys(
-        ("activateCodes", "catchUpMail", "drawWithoutBeacon", "endSessions", "measure", "reissueInvoices"),
-        "a button for a state that the sample data lacks",
-    ),
-    **dict.fromkeys(("checkPaymentAccount", "markTestPayment"), "needs an account at a provider"),
-    **dict.fromkeys(("resumeAfterRestore", "settleUnaccounted"), "needs a restored backup"),
-    "newEventPreview": "only a script submits it",
-    "setPriceArea": "only another form leads there",
+    **dict.fromkeys(("newEventPreview", "signInPasskey"), "only a script submits it"),
+    "reissueInvoices": "a button for invoices that only release 1.1.0 could issue",
 }
 """The routes for which the sample data shows no form, each with its reason."""
 

@@ -508,6 +508,8 @@ async def unbookable_rooms(shop):
     event = await shop.platform.open_event(**EVENING, programme=[room], seats_per_registration=6)
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", {"seats_per_registration": 8})
+
+
 async def no_entrance(shop):
     dinner = {"key": "dinner", "title": "Dinner", "categories": ["vip"]}
     event = await shop.platform.open_event(

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from veltrix.console.access.identities import Identities
-from veltrix.console.access.passkeys import Passkeys
+from veltrix.console.access.passkeys import Passkey, Passkeys
 from veltrix.console.common.pages import (
     ANY_ROLE,
     ConsolePages,
@@ -19,6 +19,7 @@ from veltrix.console.common.pages import (
 from veltrix.domain import limits
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.ports.members import Session
+from veltrix.records.store import Record
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
@@ -80,11 +81,7 @@ class AccountPages:
         passkeys = {passkey.id: passkey for passkey in await self._passkeys.for_member(visitor.member)}
         if passkey_id and passkey_id not in passkeys:
             raise Problem("not_found")
-        return visitor.page(
-            "passkey.html",
-            passkey=passkeys[passkey_id] if passkey_id else None,
-            name_max_chars=limits.NAME_MAX_CHARS,
-        )
+        return _passkey_dialog(visitor, passkeys.get(passkey_id or ""))
 
     @console_form("/account/passkey", "passkeyForm", ANY_ROLE)
     async def passkey(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -98,6 +95,7 @@ class AccountPages:
             if fields.get("action") == "rename":
                 await self._passkeys.rename(member, fields.get("passkey", ""), name)
                 return visitor.redirect("/console/account", "saved")
+        with on_problem(_passkey_dialog, visitor, None):
             await self._passkeys.add(member, name, fields.get("credential", ""), visitor.visit.sponsors)
         return visitor.redirect("/console/account", "passkey_added")
 
@@ -116,6 +114,12 @@ class AccountPages:
             # The member's linked accounts at the single sign-on provider.
             accounts=await self._identities.for_member(visitor.member) if self._provider else [],
         )
+
+
+def _passkey_dialog(
+    visitor: Visitor, passkey: Record[Passkey] | None, problem: Problem | None = None
+) -> HttpResponse:
+    return visitor.page("passkey.html", problem, passkey=passkey, name_max_chars=limits.NAME_MAX_CHARS)
 
 
 def _session_row(session: Session) -> SessionRow:

@@ -10,7 +10,7 @@ the page at the form's own address is shown with the input and the problem.
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial, wraps
 from typing import Any, Final, TypeVarTuple
@@ -18,7 +18,6 @@ from urllib.parse import parse_qsl, quote, unquote
 
 import msgspec
 from jinja2 import Environment
-from markupsafe import escape
 
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.settings import LiveSettings
@@ -26,7 +25,14 @@ from veltrix.commands.submitter import RandomBytes
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.navigation import Header, Navigation
-from veltrix.console.common.refusals import RefusedForm, field_of, is_fixable, is_merged, typed_fields
+from veltrix.console.common.refusals import (
+    RefusedForm,
+    field_of,
+    hides_faults,
+    is_fixable,
+    is_merged,
+    typed_fields,
+)
 from veltrix.console.common.sessions import SESSION_COOKIE, SESSION_LIFETIME_S, SignIns, Visit
 from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, SeriesAsEventApi, WholeSeries, load_series
 from veltrix.domain import limits
@@ -180,10 +186,10 @@ class Visitor:
             values["fields"] = {**(values.get("fields") or values.get("values") or {}), **typed}
         response = self._render(template, body, values)
         messages = self.faults(problem)
-        if _hides(response, messages.values()):
+        if hides_faults(response, messages.values()):
             located = {field_of(fault, typed): messages[fault.field] for fault in problem.errors}
             response = self._render(template, body, values | {"faults": located})
-        if _hides(response, messages.values()):
+        if hides_faults(response, messages.values()):
             body.detail = " ".join(messages.values())
             response = self._render(template, body, values | {"faults": {}})
         return response
@@ -245,12 +251,6 @@ class Visitor:
     def field_faults(self, problem: Problem | None) -> dict[str, str]:
         """Return validation messages by the pointer's last segment, for inputs named like API fields."""
         return {pointer.rpartition("/")[2]: text for pointer, text in self.faults(problem).items()}
-
-
-def _hides(page: HttpResponse, messages: Collection[str]) -> bool:
-    """Whether a page neither marks a field nor shows any of these messages."""
-    signs = ('aria-invalid="true"', 'class="error"', *map(escape, messages))
-    return bool(messages) and not any(sign.encode() in page.body for sign in signs)
 
 
 async def parse_form(request: HttpRequest, max_bytes: int) -> Fields:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
+
+from markupsafe import escape
 
 from veltrix.web.form_merging import SEEN, VERSION
 from veltrix.web.problems import FieldFault, Problem
+from veltrix.web.requests import HttpResponse
 
 _CONTROL_FIELDS: Final = ("csrf", "key", "lang", SEEN, VERSION)
 _FIXABLE_STATUSES: Final = (400, 409, 412, 422, 429)
@@ -30,6 +33,12 @@ def typed_fields(submitted: Mapping[str, str]) -> dict[str, str]:
 def is_merged(submitted: Mapping[str, str]) -> bool:
     """Whether the form is merged with colleagues' changes, which the submitted values would undo."""
     return any(name.startswith(SEEN) for name in submitted)
+
+
+def hides_faults(page: HttpResponse, messages: Collection[str]) -> bool:
+    """Whether a page neither marks a field nor shows any of these messages."""
+    signs = ('aria-invalid="true"', 'class="error"', *map(escape, messages))
+    return bool(messages) and not any(sign.encode() in page.body for sign in signs)
 
 
 def field_of(fault: FieldFault, typed: Mapping[str, str]) -> str:

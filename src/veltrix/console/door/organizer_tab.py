@@ -330,7 +330,7 @@ def _describe_list_rules(visitor: Visitor, event: EventOut, check_in_list: Check
 def _changed_lists(event: EventOut, fields: Fields, entrance_title: str) -> list[Any]:
     """Return the event's check-in lists after the removal or addition that the form requests.
 
-    Only an event without lists and days has an entrance by itself, so the first list brings one along.
+    The implicit entrance exists only without lists and days, so the first list adds a list for the entrance.
     """
     lists = event.check_in_lists
     if removed := fields.get("remove"):

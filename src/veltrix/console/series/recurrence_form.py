@@ -54,8 +54,8 @@ class RecurrencePlan(NamedTuple):
     """The API request that saves the schedule."""
     dates: list[tuple[str, bool]]
     """The start of each upcoming occurrence, and whether its checkbox is ticked."""
-    faults: list[str]
-    """Error messages."""
+    faults: dict[str, str]
+    """Error messages by field. With an error, `dates` has the checkboxes as they were submitted."""
 
 
 def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
@@ -75,7 +75,7 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
     nth_weekdays = ",".join(position + day for position in positions or [str(nth)] for day in weekdays)
     set_positions = ",".join(positions) or "1"
     # Days of the month, typed as "1, 15, -1", where -1 is the last day.
-    day_numbers = re.findall(r"(?<!\d)-1\b|\d+", fields.get("day_numbers", "")) or [str(starts.day)]
+    day_numbers = re.findall(r"(?<!\d)-1\b|\d+", fields.get("day_numbers", "").strip() or str(starts.day))
     days_from_28th = ",".join(map(str, range(SHORTEST_MONTH_DAYS, starts.day + 1)))
     monthly = "FREQ=MONTHLY"
     yearly = f"FREQ=YEARLY;BYMONTH={starts.month}"
@@ -193,6 +193,11 @@ def rule_of(fields: Fields, stored: Recurrence, zone: str) -> str:
     return join_rule(rule_parts)
 
 
+def end_field(fields: Fields) -> str:
+    """Return the name of the field that ends the schedule."""
+    return "until" if fields.get("end") == "until" else "count"
+
+
 def _end_of(fields: Fields) -> dict[str, str]:
     if fields["end"] == "count":
         return {"COUNT": fields.get("count", "").strip()}
@@ -202,7 +207,7 @@ def _end_of(fields: Fields) -> dict[str, str]:
 
 
 def plan_recurrence(
-    fields: Fields, stored: Recurrence, zone: str, now: datetime, words: Mapping[str, str], moved: timedelta
+    fields: Fields, stored: Recurrence, zone: str, now: datetime, words: Mapping[str, Any], moved: timedelta
 ) -> RecurrencePlan:
     """Apply the form to the stored recurrence. `now` is the local time.
 
@@ -224,6 +229,7 @@ def plan_recurrence(
     added = [
         at for at, ticked in ticked_by_start.items() if ticked and at not in (displayed_rule_starts or ())
     ]
+    displayed_starts = tuple(ticked_by_start)
     if entered_start := parse_local_time(fields.get("add", "")):
         with suppress(OverflowError):  # a mistyped year, such as 1, can overflow
             added.append(f"{entered_start - moved:{LOCAL_TIME_FORMAT}}")
@@ -232,8 +238,11 @@ def plan_recurrence(
         dict.fromkeys([*stored.further, *(at for at in added if at not in (rule_starts or ()))])
     )
     all_starts = _upcoming(Recurrence(stored.starts, rule, additional_starts), zone, now)
-    if all_starts is None:
-        return RecurrencePlan({"rule": rule}, [], [words["no_rule"]])
+    if all_starts is None or (entered_start and entered_start <= now):
+        valid_starts = _upcoming(Recurrence(stored.starts, "", displayed_starts), zone, now) or ()
+        dates = [(at, ticked_by_start[at]) for at in displayed_starts if at in valid_starts]
+        field = _faulty_field(fields, stored, zone, now)
+        return RecurrencePlan({"rule": rule}, dates, {field: words["corrections"][field]})
     stored_exclusions = read_recurrence(stored, zone, stored_exceptions=stored.without).without
     dates = [
         (at, ticked_by_start.get(at, not is_excluded(datetime.fromisoformat(at), stored_exclusions)))
@@ -245,7 +254,22 @@ def plan_recurrence(
     exclusions += [
         at for at, ticked in dates if not ticked and not is_excluded(datetime.fromisoformat(at), exclusions)
     ]
-    return RecurrencePlan({"rule": rule, "dates": list(additional_starts), "without": exclusions}, dates, [])
+    return RecurrencePlan({"rule": rule, "dates": list(additional_starts), "without": exclusions}, dates, {})
+
+
+def _faulty_field(fields: Fields, stored: Recurrence, zone: str, now: datetime) -> str:
+    """Find the field that makes a schedule invalid, by leaving out one part of the schedule after another."""
+    omissions: dict[str, Fields] = {
+        "add": {},
+        end_field(fields): {"end": "never"},
+        "every": {"every": ""},
+        "day_numbers": {"day_numbers": ""},
+    }
+    for field, omission in omissions.items():
+        fields = fields | omission
+        if _upcoming(Recurrence(stored.starts, rule_of(fields, stored, zone)), zone, now) is not None:
+            return field
+    return "repeat"
 
 
 def _upcoming(recurrence: Recurrence, zone: str, now: datetime) -> set[str] | None:

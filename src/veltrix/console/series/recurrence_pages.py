@@ -23,6 +23,7 @@ from veltrix.console.series.options import options_body
 from veltrix.console.series.recurrence_form import (
     RecurrencePlan,
     choice_groups,
+    end_field,
     fields_of,
     plan_recurrence,
     position_labels,
@@ -145,9 +146,11 @@ class RecurrencePages:
         if not _is_confirmed(fields, plan):
             return await _form(visitor, subject, fields)
         starts = [datetime.fromisoformat(planned_at) for planned_at, ticked in plan.dates if ticked]
-        if not 0 < len(starts) <= limits.EVENT_DAYS_MAX:
+        if not starts:
+            return await _form(visitor, subject, fields, fault=words["no_dates"])
+        if len(starts) > limits.EVENT_DAYS_MAX:
             too_many = visitor.text["days"]["too_many"].format(most=limits.EVENT_DAYS_MAX)
-            return await _form(visitor, subject, fields, fault=too_many if starts else words["no_dates"])
+            return await _form(visitor, subject, fields, fault=too_many, faulty_field=end_field(fields))
         first_day = event.days[0] if event.days else event
         duration = datetime.fromisoformat(first_day.ends_at) - datetime.fromisoformat(first_day.starts_at)
         # The event's end may be on its last day, so drop whole days: Monday 18:00 to Friday 20:00 gives two
@@ -261,16 +264,26 @@ def _date_form(
 
 
 async def _form(
-    visitor: Visitor, subject: _FormSubject, fields: Fields, problem: Problem | None = None, fault: str = ""
+    visitor: Visitor,
+    subject: _FormSubject,
+    fields: Fields,
+    problem: Problem | None = None,
+    fault: str = "",
+    faulty_field: str = "",
 ) -> HttpResponse:
     """Render the recurrence form with a preview of the occurrences that `fields` would produce."""
     plan = subject.plan(visitor, fields)
     words = visitor.text["series"]
     ticked_starts = [
-        planned_at for planned_at, ticked in plan.dates if ticked and not subject.is_cancelled(planned_at)
+        planned_at
+        for planned_at, ticked in plan.dates
+        if ticked and not (plan.faults or subject.is_cancelled(planned_at))
     ]
     course_events = await _course_events(visitor, subject, ticked_starts)
-    faults = visitor.faults(problem)
+    faults = {pointer.strip("/"): text for pointer, text in visitor.faults(problem).items()} | plan.faults
+    if faulty_field:
+        faults[faulty_field] = words["corrections"][faulty_field]
+    displayed_rule = fields.get("for", subject.recurrence.rule) if plan.faults else plan.body["rule"]
     is_endless = fields.get("end") == "never" and fields.get("repeat") != "none"
     create_label = words["create"] if is_endless or len(ticked_starts) <= 1 else words["create_dates"]
     return visitor.page(
@@ -281,10 +294,10 @@ async def _form(
         back=visitor.request.scope["path"].rpartition("/")[0].removesuffix("/days"),
         is_for_days=subject.is_for_days,
         fields=fields,
-        faults={pointer.strip("/"): text for pointer, text in faults.items()},
-        rule=plan.body["rule"],
-        rule_fault=fault or "".join(plan.faults),
-        rule_changed=fields.get("for") != plan.body["rule"],
+        faults=faults,
+        rule=displayed_rule,
+        rule_fault=words["no_rule"] if plan.faults else fault,
+        rule_changed=fields.get("for") != displayed_rule,
         dates=[
             DateChoice(
                 f"on.{planned_at}",
@@ -296,7 +309,7 @@ async def _form(
         ],
         count=len(ticked_starts),
         outline=_outline(visitor, subject, ticked_starts),
-        edits_dates=bool(subject.series or plan.body.get("dates") or plan.body.get("without")),
+        edits_dates=bool(subject.series or plan.faults or plan.body.get("dates") or plan.body.get("without")),
         submit=words["save"]
         if subject.series or subject.is_for_days
         else create_label.format(count=len(ticked_starts)),

@@ -393,7 +393,8 @@ class TicketTypesParser:
     def _set_extra(self, row: Row, step: TicketTypeBody) -> None:
         """Set an extra's group of alternatives and the ticket types to which it can be added."""
         if row.changed("group"):
-            step["group"] = slugify(row.text("group")) or None
+            # A name without Latin letters or digits has no slug, and is passed on for the API to report.
+            step["group"] = slugify(row.text("group")) or row.text("group") or None
         if self.checked_types(row) != self.checked_types(row, before=True):
             step["addon_to"] = self.price_step_keys(self.checked_types(row))
         elif step["addon_to"]:

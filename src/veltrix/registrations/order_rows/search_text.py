@@ -60,7 +60,7 @@ def seat_line(seat: str) -> str:
 
 
 def invoice_mark(number: str) -> str:
-    return f"\t{''.join(filter(str.isalnum, number)).upper()}\t"
+    return f"\tINVOICE={''.join(filter(str.isalnum, number)).upper()}\t"
 
 
 def answer_mark(question: str, answer: str) -> str:

@@ -133,3 +133,23 @@ async def test_an_unticked_first_date_is_not_sold():
         series = ada.page.url.path.rpartition("/")[2]
         await wait_for_series(platform, series)
         assert [date["starts_at"] for date in await fetch_dates(platform, series)] == ["2031-03-19T19:00"]
+
+
+@pytest.mark.parametrize(
+    ("field", "mistake"),
+    [
+        ("count", {"end": "count", "count": "0"}),
+        ("until", {"end": "until", "until": "2531-01-01"}),
+        ("every", {"every": "0"}),
+        ("day_numbers", {"repeat": "month_days", "day_numbers": "32"}),
+        ("day_numbers", {"repeat": "month_days", "day_numbers": "first"}),
+        ("add", {"add": "1931-01-01T19:00"}),
+        ("add", {"add": "9031-01-01T19:00"}),
+    ],
+)
+def test_a_mistake_names_its_field_and_keeps_the_unticked_dates(field, mistake):
+    stored = Recurrence(FIRST_START, "FREQ=WEEKLY;COUNT=2")
+    boxes = {f"on.{FIRST_START}": "1", "on.2031-03-25T19:00": ""}
+    plan = preview_recurrence(fields_of(stored, ZONE) | boxes | mistake, stored)
+    assert list(plan.faults) == [field]
+    assert plan.dates == [(FIRST_START, True), ("2031-03-25T19:00", False)]
