@@ -151,8 +151,6 @@ class SeriesPages:
         ]
         # A series with only a few upcoming occurrences lists them all instead of showing a calendar.
         short_list = await self._short_list(request, upcoming, course_state) if next_events else []
-        # Occurrences may have moved from their planned start (`at`), so the rule describes the actual times.
-        moves = ((occurrence.at, occurrence.starts) for occurrence in upcoming)
         response = self._pages.page(
             request,
             "series.html",
