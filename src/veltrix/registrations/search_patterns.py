@@ -7,7 +7,7 @@ query costs a purchase nothing, and finds a choice by its current wording.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import cache
 from typing import Final
 
@@ -20,6 +20,7 @@ from veltrix.texts import CONSOLE_LANGUAGES
 
 AnswerLabels = Mapping[str, Mapping[str, str]]
 """The spellings of each answer's labels, by the keys of question and answer."""
+Finder = Callable[[str], re.Match[str] | None]
 
 _GAP: Final = "[ /.]*"
 _NUMBER_START: Final = r"(?<![\w+#])(?<!\d[ /.])"
@@ -45,30 +46,36 @@ def _country_labels() -> Mapping[str, str]:
     }
 
 
-def word_pattern(query: str, word: str, phonetic: str, labels: AnswerLabels) -> re.Pattern[str] | None:
-    """Return what else counts as a word of the query, if anything does."""
-    patterns = [
-        re.escape(answer_mark(question, answer))
+def word_finder(query: str, word: str, phonetic: str, labels: AnswerLabels) -> Finder | None:
+    """Return a function that finds what else counts as a word of the query, if anything does."""
+    marks = [
+        answer_mark(question, answer)
         for question, answers in labels.items()
         for answer, label in answers.items()
         if word in label or phonetic in label
     ]
     if any(map(str.isdigit, query)):
-        patterns.append(re.escape(invoice_mark(query)))
-    if number := parse_phone_number(query) or parse_phone_number(word):
-        patterns += _phone_patterns(number)
-    return re.compile("|".join(patterns)) if patterns else None
+        marks.append(invoice_mark(query))
+    if not marks:
+        return None
+    find_mark = re.compile("|".join(map(re.escape, marks))).search
+    if not (number := parse_phone_number(query) or parse_phone_number(word)):
+        return find_mark
+    digits = re.sub(r"\D", "", number)
+    find_number = re.compile("|".join(_phone_patterns(digits, has_plus="+" in number))).search
+    # All spellings share their last digits, which rule out most texts fifty times faster.
+    find_ending = re.compile(_GAP.join(digits[-_NATIONAL_DIGITS_MIN:])).search
+    return lambda text: find_mark(text) or (find_ending(text) and find_number(text))
 
 
-def _phone_patterns(number: str) -> Iterator[str]:
+def _phone_patterns(digits: str, *, has_plus: bool) -> Iterator[str]:
     """Yield the number in any grouping, with and without a country code.
 
     The country is unknown, so a code may have any length, and a national number may be from anywhere.
     """
-    digits = re.sub(r"\D", "", number)
     yield _GAP.join(digits)
     significant = digits.lstrip("0")
-    if "+" in number or digits.startswith("00"):
+    if has_plus or digits.startswith("00"):
         splits = [(significant[:length], significant[length:]) for length in _COUNTRY_CODE_DIGITS]
     else:
         splits = [(r"\d{1,3}", significant)]

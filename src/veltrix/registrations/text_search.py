@@ -7,7 +7,6 @@ event's part of the cache.
 from __future__ import annotations
 
 import asyncio
-import re
 from collections import Counter, OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -29,7 +28,7 @@ from veltrix.registrations.attendee_lookup import small_batches
 from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.registrations.order_rows.search_text import decrypt_texts, search_text, seat_line, spellings
 from veltrix.registrations.order_rows.writer import read_orders
-from veltrix.registrations.search_patterns import AnswerLabels, answer_labels, word_pattern
+from veltrix.registrations.search_patterns import AnswerLabels, Finder, answer_labels, word_finder
 from veltrix.schemas.personal_data import decrypt_registrations
 
 _CODE_PREFIX_MIN_CHARS: Final = 4
@@ -50,8 +49,8 @@ class _CachedNote(NamedTuple):
     tags: dict[str, str]
     """The original spelling of each folded tag."""
 
-    def has_any(self, word: str, phonetic: str, pattern: re.Pattern[str] | None) -> bool:
-        return word in self.words or phonetic in self.words or bool(pattern and pattern.search(self.words))
+    def has_any(self, word: str, phonetic: str, find: Finder | None) -> bool:
+        return word in self.words or phonetic in self.words or bool(find and find(self.words))
 
 
 @dataclass(slots=True)
@@ -265,17 +264,15 @@ class _Matcher:
         for word, phonetic in self._words:
             # The newline anchors the word at the start of a code. NUL matches no code.
             code_prefix = f"\n{word}" if len(word) >= _CODE_PREFIX_MIN_CHARS else "\0"
-            pattern = word_pattern(self._text, word, phonetic, entry.labels)
+            find = word_finder(self._text, word, phonetic, entry.labels)
             texts = [
                 text
                 for text in texts
                 if word in text.words
                 or phonetic in text.words
                 or code_prefix in text.codes
-                or (pattern and pattern.search(text.words))
+                or (find and find(text.words))
                 or (seat and seat in text.seats)
-                or (
-                    notes and (note := notes.get(text.registration)) and note.has_any(word, phonetic, pattern)
-                )
+                or (notes and (note := notes.get(text.registration)) and note.has_any(word, phonetic, find))
             ]
         return texts

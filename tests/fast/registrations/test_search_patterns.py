@@ -12,7 +12,7 @@ from tests.support.platform import order_body
 from veltrix.domain import limits
 from veltrix.ports.order_rows import StoredText
 from veltrix.registrations.order_rows import search_text
-from veltrix.registrations.search_patterns import word_pattern
+from veltrix.registrations.search_patterns import word_finder
 
 QUESTIONS = [
     {"key": "menu", "label": "Menu", "kind": "choice", "choices": {"choice": "Борщ", "choice-2": "Риба"}},
@@ -76,11 +76,11 @@ async def test_choices_countries_phones_and_invoices_are_found(writer):
 
 
 def test_a_ticket_number_does_not_find_an_equal_answer():
-    assert not word_pattern("#42#", "#42#", "#42#", {}).search(search_text.answer_mark("shoes", "42"))
+    assert not word_finder("#42#", "#42#", "#42#", {})(search_text.answer_mark("shoes", "42"))
 
 
 def finds(query, stored):
-    return bool(word_pattern(query, query, query, {}).search(search_text.spellings(["Ada", stored])))
+    return bool(word_finder(query, query, query, {})(search_text.spellings(["Ada", stored])))
 
 
 def test_each_spelling_of_a_phone_number_finds_every_other():
