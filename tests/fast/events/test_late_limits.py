@@ -35,6 +35,21 @@ async def test_only_an_unordered_type_gets_another_pool(ordered, pools, is_accep
         assert response.is_success if is_accepted else "fixed once published" in response.text
 
 
+async def test_a_late_limit_holds_for_a_type_whose_orders_were_cancelled():
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        order = (await platform.register(event)).json()["registration"]["id"]
+        (await platform.organizer.post(f"/v1/registrations/{order}/cancel", json={})).raise_for_status()
+        standard, vip = EVENT["categories"]
+        patch = {
+            "pools": [*EVENT["pools"], {"key": "own", "capacity": 1}],
+            "categories": [standard | {"pools": ["main", "own"]}, vip | {"pools": ["main"]}],
+        }
+        (await platform.organizer.patch(f"/v1/events/{event}", json=patch)).raise_for_status()
+        orders = [(await platform.register(event, order_body(name))).json() for name in ("Bo", "Cy")]
+        assert [order["registration"]["status"] for order in orders] == ["confirmed", "waitlisted"]
+
+
 @pytest.mark.parametrize(
     ("rules", "is_overtaken", "refusal"),
     [(15, False, None), (15, True, Refusal.VERSION_CONFLICT), (14, False, Refusal.INVALID_CHANGE)],

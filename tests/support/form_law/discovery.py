@@ -102,7 +102,7 @@ class _Search:
 
     def _is_new(self, form_name: str, field_name: str) -> bool:
         """Record a field. The rows of a list, and the boxes of a group, count as one."""
-        key = form_name, re.sub(r"(?<=[a-z]{2}[.:])[^.]+$|\w{32}|\d+", "#", field_name)
+        key = form_name, re.sub(r"(?<=[a-z]{2}[.:/])[^.]+$|\w{32}|\d+", "#", field_name)
         is_new = key not in self._seen
         self._seen.add(key)
         return is_new

@@ -101,9 +101,23 @@ async def _create_objects(platform: RemotePlatform) -> dict[str, str]:
         "paid": paid,
         "raffle": raffle,
         "draw": draw,
+        "hybrid": await _create_hybrid_event(platform),
         "order": order["id"],
         "member": member["member"]["id"],
     }
+
+
+async def _create_hybrid_event(platform: RemotePlatform) -> str:
+    event = await platform.create_event(
+        "acme",
+        "law-hybrid",
+        venue="Town hall",
+        join_url="https://meet.example.org/hybrid",
+        categories=[{"key": "seat"}, {"key": "stream"}],
+    )
+    sections = [{"key": "hosts", "title": "Hosts", "cards": [{"key": "club", "name": "Chess club"}]}]
+    await platform.api("acme", "PUT", f"/v1/events/{event}/presentation", {"sections": sections})
+    return event
 
 
 def _preferred_pages(ids: dict[str, str]) -> list[str]:
@@ -115,6 +129,10 @@ def _preferred_pages(ids: dict[str, str]) -> list[str]:
         *(
             f"/console/events/{paid}/tickets?{row}"
             for row in ("edit=t-box", "add=t", "add=x", "add=c", "add=b")
+        ),
+        *(
+            f"/console/events/{ids['hybrid']}/settings/{dialog}"
+            for dialog in ("texts/instructions", "section?section=hosts", "card?section=hosts&card=club")
         ),
         f"/console/events/{ids['raffle']}/settings/draw",
         f"/console/team/{ids['member']}",

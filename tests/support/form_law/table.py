@@ -22,7 +22,7 @@ POSTED_PAGES = {".*/seating/area": {"selection": "A: 1"}}
 UNSAVED = (
     "printForm.*: (category|status|skip|paper|for_all)",
     "(changeMessage|saveTemplate).*: (as|email)",
-    "save(Event)?Branding: remove",
+    "save(Branding|EventBranding|SectionCard): remove",
     "saveVat: keep_sold_vat",
 )
 """The fields of a setting's form that apply only once, such as the address for a test mail."""
@@ -43,6 +43,7 @@ EXAMPLES = {
     ".*: bic": "BYLADEM1001",
     ".*: time_zone": "Europe/Vienna",
     ".*: join_url": "https://meet.example.org/law",
+    "saveSectionCard: url": "https://example.org/law",
     ".*: sites": "https://law.example.org",
     ".*: addresses": "Law Guest <law@example.org>",
     ".*: vat_id": "CHE-116.281.710 MWST",
@@ -64,6 +65,7 @@ COMPANIONS = {
         "answer.firm": "Law Ltd",
     },
     "createEvent performances: form": {"rows": "8", "row_seats": "12"},
+    "createEvent.*: online_seats": {"venue": "Town hall", "join_url": "https://meet.example.org/law"},
     "createEvent tours: form": {"weekday.2": "1"},
     "choose(Bank|Statement)Columns.*: form": {"column.A": "day", "column.B": "amount"},
     "chooseColumns: form": {
