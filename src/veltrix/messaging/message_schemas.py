@@ -21,7 +21,7 @@ from veltrix.domain.events.event import Event, TicketType
 from veltrix.domain.events.times import known_or
 from veltrix.domain.languages import canonical_tag
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, PaymentState, RegistrationStatus
 from veltrix.domain.rescheduling import shifted_ms
 from veltrix.formatting.formats import format_iso_local
 from veltrix.ports.notification.notices import NoticeStatus
@@ -288,10 +288,12 @@ def message_due_ms(send: Send, event: Event) -> int:
 
 
 def without_donors(to: Mapping[str, str], ticket_types: Sequence[TicketType | CategoryOut]) -> dict[str, str]:
-    """Limit a selection to attendees, unless it picks people by ticket type, name, tag or payment."""
+    """Limit a selection to attendees, unless it picks people by ticket type, name, tag or open amount."""
     has_donations = any(ticket_type.is_donation for ticket_type in ticket_types)
     keys = ",".join(ticket_type.key for ticket_type in ticket_types if ticket_type.is_for_people)
-    if has_donations and keys and to.keys().isdisjoint(("registrations", "q", "tag", "payment", "pending")):
+    is_personal = not to.keys().isdisjoint(("registrations", "q", "tag"))
+    is_about_money = "pending" in to or PaymentState.PAID not in to.get("payment", "paid").split(",")
+    if has_donations and keys and not (is_personal or is_about_money):
         return {"category": keys, **to}
     return dict(to)
 

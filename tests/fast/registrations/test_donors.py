@@ -110,12 +110,17 @@ async def test_donors_get_their_own_messages_and_the_cancellation():
         event = EventClient(harness.platform, harness.event)
         await buy(event, TICKET)
         await buy(event, GIFT, name="Bob")
+        await event.order("Cleo", [GIFT])
         message = {"texts": {"en": {"subject": "News", "text": "News"}}, "send": {"when": "now"}}
-        for to, reader in ({"status": "confirmed"}, "ada"), ({"category": "gift"}, "bob"):
-            assert set(await mails_after(harness, event.call("POST", "/messages", to=to, **message))) == {
-                reader
-            }
-        assert set(await mails_after(harness, event.call("POST", "/cancel"))) == {"ada", "bob"}
+        for to, readers in (
+            ({"status": "confirmed"}, {"ada"}),
+            ({"payment": "paid"}, {"ada"}),
+            ({"payment": "due"}, {"cleo"}),
+            ({"category": "gift"}, {"bob", "cleo"}),
+        ):
+            sent = await mails_after(harness, event.call("POST", "/messages", to=to, **message))
+            assert set(sent) == readers, to
+        assert set(await mails_after(harness, event.call("POST", "/cancel"))) == {"ada", "bob", "cleo"}
 
 
 @pytest.mark.parametrize(("rules", "expected"), [(14, [3250, 0, 3250]), (15, [2000, 1250, 3250])])

@@ -79,11 +79,11 @@ async def test_only_staff_rebook_a_group_into_a_room_for_more_people():
         await act(event, order, "other-dates", **target)
 
 
-@pytest.mark.parametrize(("donations", "document_count"), [([], 2), ([GIFT], 3)])
-async def test_a_cancelled_slot_gives_one_mail_with_the_note_and_a_way_on(donations, document_count):
+@pytest.mark.parametrize(("others", "document_count"), [([], 2), ([GIFT], 3), ([TABLE], 3)])
+async def test_a_cancelled_slot_gives_one_mail_with_the_note_and_a_way_on(others, document_count):
     async with event_with_mail(**ROOMS) as harness:
         event = EventClient(harness.platform, harness.event)
-        order = await buy_with_invoice(event, *[IN_VAULT] * 3, IN_VAULT | {"attendee": BOB}, *donations)
+        order = await buy_with_invoice(event, *[IN_VAULT] * 3, IN_VAULT | {"attendee": BOB}, *others)
         note = "The <lock> is {{ broken }}."
         sent = await mails_after(harness, event.call("POST", "/slots/cancel", slots=["vault/1"], note=note))
         assert set(sent) == {"ada", "bob"} and note in sent["ada"] and note in sent["bob"]

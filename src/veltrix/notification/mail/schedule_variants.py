@@ -6,21 +6,10 @@ from collections.abc import Sequence
 
 from veltrix.domain.events.event import Day
 from veltrix.domain.events.programme import is_among
-from veltrix.domain.facts import (
-    DAY_REFUND,
-    DAYS_CANCELLED,
-    LAPSED,
-    SLOT_CANCELLED,
-)
+from veltrix.domain.facts import DAY_REFUND, DAYS_CANCELLED, LAPSED, SLOT_CANCELLED
 from veltrix.domain.mail.announcements import schedule_moves
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import (
-    day_of,
-    only_moved_rows,
-)
-from veltrix.domain.orders.registration import (
-    RegistrationStatus,
-)
+from veltrix.domain.notices import day_of, only_moved_rows
 from veltrix.domain.slots.schedule import (
     ScheduleEntry,
     as_scheduled,
@@ -31,9 +20,7 @@ from veltrix.domain.slots.schedule import (
     sorted_by_slot,
     stranded_tickets,
 )
-from veltrix.notification.mail.prepared_template import (
-    Variant,
-)
+from veltrix.notification.mail.prepared_template import Variant
 from veltrix.notification.mail.ticket_lines import TicketLine
 from veltrix.notification.notice_data import NoticeData
 
@@ -93,11 +80,11 @@ def with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedul
 
 
 def _books_again(data: NoticeData) -> bool:
-    """Whether a cancelled slot has ended all tickets, so that the mail leads to booking another time."""
+    """Whether a cancelled slot has ended a ticket, so that the mail leads to booking another time."""
     order = data.registration
-    has_no_tickets = order.status is RegistrationStatus.CANCELLED or not order.tickets()
+    has_lost_ticket = data.fact.seat is None or any(map(data.fact.is_about, order.tickets(with_ended=True)))
     is_for_buyer = data.notice.kind in (NoticeKind.CANCELLED, NoticeKind.SEAT_CANCELLED) and not order.visit
-    return data.fact.reason == SLOT_CANCELLED and has_no_tickets and is_for_buyer
+    return data.fact.reason == SLOT_CANCELLED and has_lost_ticket and is_for_buyer
 
 
 def _has_lost_last_slot(data: NoticeData) -> bool:
