@@ -43,6 +43,7 @@ _QUESTIONS = [
     {"key": "phone", "label": "Emergency phone", "kind": "text"},
 ]
 _INVITED = "invited@example.org"
+_SALE_IS_OVER = ("event_ended", "window_over", "not_open")
 _SUBJECT = "The door code"
 _DONATION = re.compile(r"\bgift\b|donation|donor|/r/\w+/cancel\b", re.IGNORECASE)
 """The buyer's dialog for returns also takes back a donation, even if all tickets are used."""
@@ -189,33 +190,40 @@ class WithoutDonations(Installation):
         sold = [
             order.event for order in player.snapshot.registrations if order.tickets and order.amount("paid")
         ]
-        path = f"/v1/events/{(sold or player.events)[0].id}"
-        await player.request_ok("POST", f"{path}/invitations", {"addresses": _INVITED})
+        event = (sold or player.events)[0].id
+        path = f"/v1/events/{event}"
+        invited = await player.request(None, "POST", f"{path}/invitations", {"addresses": _INVITED})
         await player.settle()
-        (invitation,) = (await player.read(f"{path}/invitations"))["items"]
+        if not invited.ok and invited.problem != "only_together":  # a course takes no invitations
+            assert invited.problem in _SALE_IS_OVER, invited.problem
+            return
+        invitations = (await player.read(f"{path}/invitations"))["items"]
         if sold:
-            await self._donate(path, invitation["url"].rpartition("/")[2])
+            await self._donate(event, invitations[0]["url"].rpartition("/")[2] if invited.ok else "")
         await player.settle()
         texts = {"en": {"subject": _SUBJECT, "text": "It is 1234."}}
         await player.request_ok("POST", f"{path}/messages", {"texts": texts, "send": {"when": "now"}})
         await player.settle()
 
-    async def _donate(self, event_path: str, invitation: str) -> None:
+    async def _donate(self, event: str, invitation: str) -> None:
         """Nobody donates here."""
 
 
 class WithDonations(WithoutDonations):
     player_type = _DonatingGuests
 
-    async def _donate(self, event_path: str, invitation: str) -> None:
+    async def _donate(self, event: str, invitation: str) -> None:
         recorded, orders = len(self.outputs), list[str]()
-        for email, options in (("donor@example.org", {}), (_INVITED, {"invitation": invitation})):
-            contact = {"name": "Donor", "email": email}
-            body = {"contact": contact, "payment": "at_door", "seats": [{"category": "gift"}]} | options
-            path, key = f"{event_path}/registrations", f"donor-{len(orders):032}"
+        gift, path = {"seats": [{"category": "gift"}]}, f"/v1/events/{event}/registrations"
+        donors = {"donor@example.org": gift, _INVITED: gift | {"invitation": invitation}}
+        if not invitation:
+            path, donors = "/v1/bookings", {"donor@example.org": {"dates": [gift | {"event": event}]}}
+        for email, options in donors.items():
+            body = {"contact": {"name": "Donor", "email": email}, "payment": "at_door"} | options
+            key = f"donor-{len(orders):032}"
             response = await self._client.post(path, json=body, headers={"idempotency-key": key})
             assert response.is_success, response.text
-            order, payment = response.json()["registration"]["id"], _PRICE | {"source": "at_door"}
+            order, payment = re.search(r"reg_\w+", response.text)[0], _PRICE | {"source": "at_door"}
             await self.remote.api(self.organizer, "POST", f"/v1/registrations/{order}/payments", payment)
             orders.append(order.removeprefix("reg_"))
         del self.outputs[recorded:]
