@@ -17,8 +17,6 @@ _STORAGE = ("domain", "encoding", "schemas", "adapters", "lab")
 """The lab's invariants check what is stored, so they must not depend on the accessors."""
 _SCHEDULING = ("events", "organizers/bulk", "series", "console/setup", "console/tickets", "console/series")
 """The packages that set and move times."""
-_CALENDARS = ("site/series", "site/event/series_page.py")
-"""The pages that arrange the dates of a series by their planned days."""
 
 
 @dataclass(frozen=True)
@@ -44,7 +42,7 @@ _ITEMS = _Restriction(
     _STORAGE, "An order's raw items are private: ask for tickets(), priced_units(), addons() or donations()"
 )
 _TIMES = _Restriction(
-    _STORAGE + _SCHEDULING + _CALENDARS,
+    _STORAGE + _SCHEDULING,
     "A stored time may be abandoned: ask for starts_ms() or actual(), or for planned_start to sort or label",
 )
 _RESTRICTIONS = {

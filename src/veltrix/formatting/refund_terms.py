@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 
+from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.terms import FullRefund, QuantityDiscount
-from veltrix.domain.money.refunds import usable_terms
+from veltrix.domain.money.refunds import cap_refund_deadlines, usable_terms
 from veltrix.domain.money.returns import full_refund_for
 from veltrix.domain.orders.registration import PromisedRefund, Registration, Ticket
 from veltrix.domain.rules.bridge.accounts import account_of
@@ -48,7 +49,7 @@ def refund_terms_for(
     """
     fmt = Formatter(language, now_ms, read_later=True)
     offer = full_refund_for(spec, registration, now_ms)
-    regular_text = _regular_terms(spec, registration, ticket, offer.until_ms if offer else 0, fmt)
+    regular_text = regular_terms(spec, registration, fmt, ticket, after_ms=offer.until_ms if offer else 0)
     if offer is None:
         return regular_text
     account = account_of(spec, registration)
@@ -62,14 +63,20 @@ def refund_terms_for(
     return f"{full_refund_text} {regular_text}".rstrip()
 
 
-def _regular_terms(
-    spec: EventSpec, registration: Registration, ticket: int | None, after_ms: int, fmt: Formatter
+def regular_terms(
+    spec: EventSpec,
+    registration: Registration,
+    fmt: Formatter,
+    ticket: int | None = None,
+    *,
+    after_ms: int = 0,
+    last_ms: int = limits.CLOCK_MAX_MS,
 ) -> str:
-    """Describe the steps that end after `after_ms`, and name the items if their terms differ."""
+    """Describe the steps between `after_ms` and `last_ms`, and name the items if their terms differ."""
 
     def terms_of(item: Ticket | None) -> str:
         steps = [step for step in usable_terms(spec, registration, item) if after_ms < step.until_ms]
-        return refund_terms(steps, fmt.now_ms, spec.time_zone, fmt.language)
+        return refund_terms(cap_refund_deadlines(steps, last_ms), fmt.now_ms, spec.time_zone, fmt.language)
 
     if not registration.payment:
         return ""

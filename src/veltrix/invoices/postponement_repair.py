@@ -13,6 +13,7 @@ from veltrix.domain.commands import CancelEvent, SettleAccount
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
+from veltrix.invoices.content import invoice_request_deadline_ms
 from veltrix.jobs.due_work import Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import SystemCommands
@@ -66,6 +67,8 @@ class PostponementRepair:
             if postponed_ms:
                 await self._commands.submit_one(cached_event, CancelEvent(postponed_ms))
             return
+        if invoice_request_deadline_ms(cached_event.event.spec) <= self._ports.clock.now_ms():
+            return  # the event took place so long ago that its addresses have rightly expired
         async for page in registration_pages(self._ports.queries, Filter(event_id)):
             lost = [
                 SettleAccount(order.id, address_lost=True)

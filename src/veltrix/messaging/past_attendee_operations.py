@@ -4,6 +4,7 @@ them a message about a new event would reach."""
 from __future__ import annotations
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
@@ -12,6 +13,7 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.event_query import EventOrder, EventQuery, EventTrait
 from veltrix.ports.paging import find_events
 from veltrix.ports.queries import Queries
+from veltrix.schemas.event_times import LocalStart
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.web.operations import MESSAGES, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
@@ -19,12 +21,13 @@ from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import Query
 
 
-class EarlierEvent(msgspec.Struct):
+class EarlierEvent(msgspec.Struct, LocalStart):
     """An event that asked attendees to opt in to news."""
 
     id: str
     title: TextOut
     starts_at: str
+    undated: bool | UnsetType = UNSET
 
 
 class EarlierReach(msgspec.Struct):
@@ -93,6 +96,7 @@ class PastAttendeeOperations:
                 event.id,
                 TextOut(event.spec.title.default, dict(event.spec.title.values)),
                 event.spec.planned_start,
+                undated=not event.spec.has_date() or UNSET,
             )
             for event in events
         ]

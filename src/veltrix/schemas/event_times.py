@@ -6,7 +6,7 @@ from datetime import datetime
 
 from msgspec import UnsetType
 
-from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.events.local_times import instant_ms, local_time
 from veltrix.domain.events.times import EventTime, UnknownTime
 from veltrix.schemas.days import DayOut, PlannedPeriodOut
 
@@ -22,6 +22,7 @@ class EventTimes(PlannedPeriodOut):
     days: list[DayOut]
     held_days: list[str] | UnsetType
     undated: bool | UnsetType
+    postponed_at: str | UnsetType
 
     def actual(self, time: str) -> EventTime:
         """Interpret a time of the event, or of one of its days or slots, which may be abandoned."""
@@ -47,6 +48,19 @@ class EventTimes(PlannedPeriodOut):
         """The local start that a new date replaces: that of the first day which was not held."""
         days = (day for day in self.days if not day.cancelled and day.key not in (self.held_days or ()))
         return next((day.starts_at for day in days), self.starts_at)
+
+    def begun_days(self) -> list[tuple[DayOut, bool]]:
+        """Return the days that began before the postponement, each with whether it probably took place."""
+        if not self.postponed_at:
+            return []
+        postponed_ms = round(datetime.fromisoformat(self.postponed_at).timestamp() * 1000)
+        postponed_at = local_time(postponed_ms, self.time_zone)
+        is_midway = postponed_at < self.ends_at  # otherwise, at least one past day did not take place
+        return [
+            (day, day.key in (self.held_days or ()) or (is_midway and day.ends_at <= postponed_at))
+            for day in self.days
+            if not day.cancelled and day.starts_at <= postponed_at
+        ]
 
 
 class LocalStart:

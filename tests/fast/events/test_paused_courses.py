@@ -75,6 +75,20 @@ async def test_dialog_explains_that_a_day_must_be_left():
         assert "nothing is left to postpone" in page and "held.day-4" in form_of(page)
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("now", ["2031-10-04T18:00", "2031-10-26T09:00"])
+async def test_no_refund_is_preselected_while_the_organizer_may_still_select_days(now):
+    async with running_console() as (platform, _, sign_in):
+        event = await open_event_client(platform, COURSE)
+        await event.buy()
+        await move_clock_to_utc(now)
+        browser = await sign_in()
+        page = await browser.open(f"{event.console}/postpone")
+        assert "full_refund" not in form_of(page) and "Up to €20" in page
+        await browser.send(form_of(page))
+        assert "Which days took place?" in await browser.open(f"{event.console}/settings/time")
+
+
 @pytest.mark.parametrize(
     ("held", "dates"),
     [

@@ -185,3 +185,16 @@ async def test_each_task_mentions_the_postponement_once():
         tasks = (await platform.organizer.get("/v1/tasks")).json()["tasks"]
         mentions = {task["kind"]: (task["text"] + task["subject"]).count("postponed") for task in tasks}
         assert mentions["postponed"] == mentions["applications"] == 1
+
+
+@pytest.mark.extended
+async def test_console_marks_the_old_date_after_a_cancellation():
+    async with running_console() as (platform, _, sign_in):
+        event, other = await open_event_client(platform), await open_event_client(platform, slug="other")
+        browser = await sign_in()
+        await browser.open(f"{event.console}/messages")
+        await browser.send({}, f"{event.console}/messages/news")
+        await event.call("POST", "/postpone", notify=True)
+        await event.call("POST", "/cancel")
+        assert "4 October 2031 (postponed), 19:00" in await browser.open(f"{event.console}/settings")
+        assert "4 Oct 2031 (postponed)" in await browser.open(f"{other.console}/messages/new")

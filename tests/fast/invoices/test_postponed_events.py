@@ -81,3 +81,14 @@ async def test_after_the_update_an_invoice_waits_for_its_destroyed_address(is_lo
         (invoice,) = (await invoices_of(platform, order))["items"]
         assert invoice["buyer"]["name"] == "Example Ltd"
         assert "billing address again" not in (await platform.public.get(page)).text
+
+
+async def test_update_asks_for_no_address_that_expired_after_the_new_date():
+    async with running_platform(rules_version=LOSING_RULES) as platform:
+        event, order = await postponed_with_application(platform)
+        await event.call("POST", "/reschedule", starts_at="2031-11-01T19:00")
+        await pass_time_until("2032-07-01")
+        assert "requested_buyer" not in await invoices_of(platform, order)
+        before = await event.read(order)
+        await update(platform)
+        assert await event.read(order) == before

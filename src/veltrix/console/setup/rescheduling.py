@@ -13,12 +13,9 @@ from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
 from veltrix.console.common.whole_series import SeriesAsEventApi
 from veltrix.domain import limits
-from veltrix.domain.events.local_times import local_time
 from veltrix.domain.rules_versions import Fix
 from veltrix.ports.access import Scope
-from veltrix.schemas.days import DayOut
 from veltrix.schemas.events import EventOut
-from veltrix.schemas.registration_requests import parse_instant
 from veltrix.schemas.rescheduling import RescheduleImpact
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -116,12 +113,15 @@ async def _confirmation(
     words = visitor.text["questions"]
     series, _ = _series_and_source(visitor, event, fields)
     mail_notice = words["series_mails" if series else "mails"].format(count=recipient_count)
+    may_pause = impact.event.postponed_at and await visitor.console.has_rules(
+        event.id, Fix.UNKNOWN_TIMES.since
+    )
     return visitor.page(
         "reschedule.html",
         problem,
         event=event,
         impact=impact,
-        begun_days=await _begun_days(visitor, impact.event),
+        begun_days=impact.event.begun_days() if may_pause else [],
         fields=fields,
         people=recipient_count,
         told=visitor.mail_notice(mail_notice),
@@ -129,19 +129,6 @@ async def _confirmation(
         forecast=await mail_forecast(visitor, event.time_zone, recipient_count, bulk=False),
         note_max_chars=limits.CHANGE_NOTE_MAX_CHARS,
     )
-
-
-async def _begun_days(visitor: Visitor, event: EventOut) -> list[tuple[DayOut, bool]]:
-    """Return the days that began before the postponement, each with whether it probably took place."""
-    if not (event.postponed_at and await visitor.console.has_rules(event.id, Fix.UNKNOWN_TIMES.since)):
-        return []
-    postponed_at = local_time(parse_instant(event.postponed_at) or 0, event.time_zone)
-    is_midway = postponed_at < event.ends_at  # otherwise, some day that is over has fallen out
-    return [
-        (day, day.key in (event.held_days or ()) or (is_midway and day.ends_at <= postponed_at))
-        for day in event.days
-        if not day.cancelled and day.starts_at <= postponed_at
-    ]
 
 
 async def reschedule(

@@ -142,18 +142,18 @@ class SettingsSummary:
         sentences = self._sentences
         fmt = self._visitor.fmt
         title = sentences.translated(event.title)
-        times = (event.start_time, event.end_time, event.time_zone)
         yield self._dialog_row(
             "details", title if event.description else sentences.say("no_description", title=title)
         )
-        hours = fmt.hours(*times)
+        days = fmt.days(event.start, event.end, event.time_zone)
+        hours = fmt.hours(event.start_time, event.end_time, event.time_zone)
         if event.postponed_at:
             yield self._dialog_row("time", postponed_text(fmt.language))
         # An event with several days has a page for them instead of the time dialog.
         elif schedule := schedule_of(event, fmt):
             yield SummaryRow("time", schedule.summary, f"{self._event_path}/days", dialog=False)
         else:
-            yield self._dialog_row("time", hours if self._is_whole_series else f"{fmt.days(*times)}, {hours}")
+            yield self._dialog_row("time", hours if self._is_whole_series else f"{days}, {hours}")
         places = [sentences.translated(event.venue) if event.venue else "", event.join_url or ""]
         yield self._dialog_row("venue", " · ".join(filter(None, places)) or sentences.say("not_set"))
         yield SummaryRow(

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from msgspec import UNSET
 
@@ -34,25 +35,24 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     refund_totals = Counter[tuple[int, str]]()
     per_ticket_refunds_minor = 0  # the total refund if each ticket were rounded separately
     for spec, registration in occurrences:
-        percent = cancellation_refund_percent(spec, registration, now_ms)
-        priced_tickets = _priced_tickets(registration)
-        if percent is None or registration.payment is UNSET or registration.checked_in():
+        percent_of = partial(cancellation_refund_percent, spec, registration, now_ms)
+        if percent_of() is None or registration.payment is UNSET or registration.checked_in():
             return {}
+        priced_tickets = _priced_tickets(registration)
         price_minor = sum(ticket.price_minor for ticket in priced_tickets)
-        currency = registration.seats[0].currency
-        # Round the running total instead of each share, so that rounding errors do not add up.
-        price_totals[percent, currency] += price_minor
-        refund_share_minor = (
-            refund_minor(price_totals[percent, currency], percent, currency)
-            - refund_totals[percent, currency]
-        )
-        refund_totals[percent, currency] += refund_share_minor
+        earlier_refunds_minor = refund_totals.total()
+        for ticket in priced_tickets:
+            terms = percent_of(ticket) or 0, ticket.currency
+            # Round the running total instead of each share, so that rounding errors do not add up.
+            price_totals[terms] += ticket.price_minor
+            refund_totals[terms] = refund_minor(price_totals[terms], *terms)
+            per_ticket_refunds_minor += refund_minor(ticket.price_minor, *terms)
+        refund_share_minor = refund_totals.total() - earlier_refunds_minor
         # Refunds made in the payment provider's dashboard count towards each ticket's refund.
         if any(ticket.refunded_minor for ticket in priced_tickets):
-            refund_share_minor = sum(ticket_refund_minor(ticket, percent) for ticket in priced_tickets)
-        per_ticket_refunds_minor += sum(
-            refund_minor(ticket.price_minor, percent, currency) for ticket in priced_tickets
-        )
+            refund_share_minor = sum(
+                ticket_refund_minor(ticket, percent_of(ticket) or 0) for ticket in priced_tickets
+            )
         paid_minor = max(0, min(price_minor, registration.spendable_minor() - registration.kept_minor()))
         fees[registration.id] = fee_minor = price_minor - refund_share_minor
         surplus[registration.id], shortfall[registration.id] = (

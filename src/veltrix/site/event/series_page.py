@@ -236,7 +236,7 @@ class SeriesPages:
         occurrence."""
         months = [occurrence.starts[:7] for occurrence in upcoming]
         default_month = min(months, default=f"{local_day(now_ms, series.zone):%Y-%m}")
-        default_month = next_events[0].event.spec.starts_local[:7] if next_events else default_month
+        default_month = next_events[0].event.spec.planned_start[:7] if next_events else default_month
         month = requested_month(request) or default_month
         in_month = [occurrence for occurrence in upcoming if occurrence.starts.startswith(month)]
         return {
@@ -492,12 +492,12 @@ class SeriesPages:
         venue = spec.localized(self._pages.preferred_languages(request)).venue
         venue_name = place_or_online("" if venue is None else venue.best(language), spec, language)
         # The start alone would hide the later entry times.
-        ends = None if all(map(spec.is_addon_row, spec.slot_rows)) else spec.ends_local
+        ends = None if all(map(spec.is_addon_row, spec.slot_rows)) else spec.planned_end
         return OccurrenceView(
             view.event.id,
-            *fmt.tile(spec.starts_local, zone),
-            fmt.day(spec.starts_local, zone, weekday=True, short=True),
-            fmt.hours(spec.starts_local, ends, zone) if ends else fmt.time(spec.starts_local, zone),
+            *fmt.tile(spec.planned_start, zone),
+            fmt.day(spec.planned_start, zone, weekday=True, short=True),
+            fmt.hours(spec.planned_start, ends, zone) if ends else fmt.time(spec.planned_start, zone),
             fmt.when(spec.starts_ms(), zone, ends, short=True),
             note,
             bookable,

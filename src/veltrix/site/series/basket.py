@@ -410,4 +410,4 @@ def _encode_start_and_prices(spec: EventSpec) -> str:
         for ticket_type in spec.categories
         if not ticket_type.hidden
     ]
-    return " ".join((spec.starts_local, *prices))
+    return " ".join((spec.planned_start, *prices))

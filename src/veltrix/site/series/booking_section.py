@@ -24,18 +24,18 @@ from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.bookings import is_incomplete
-from veltrix.domain.money.refunds import has_full_refund_offer
+from veltrix.domain.money.refunds import course_returns_ms, has_full_refund_offer, usable_terms
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.bank_transfers import BankTransferView
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.refund_terms import regular_terms
 from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.payments.online.purchases import Purchases
 from veltrix.ports.system import Clock
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.series.bookings.bank_transfer import shared_transfer_view
-from veltrix.series.bookings.refund_terms import BookedSpec, occurrence_refund_terms
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.payment_view import paid_phrases, with_transfer_code
 from veltrix.texts import texts
@@ -169,11 +169,7 @@ class BookingSection:
         cancellable_times = [_ticket_start(occurrence, self._fmt(language)) for occurrence in cancellable]
         current, terms = BookedOccurrence(registration, access.cached_event.event), ""
         if is_course and current.is_active:
-            current_spec, first_spec = (
-                BookedSpec(occurrence.registration, occurrence.event.spec)
-                for occurrence in (current, active[0])
-            )
-            terms = occurrence_refund_terms(current_spec, first_spec, now_ms, language)
+            terms = _course_terms(current, active[0], Formatter(language, now_ms, read_later=True))
         # Cancelling together is offered only for several occurrences.
         cancellable_times = cancellable_times if len(cancellable_times) > 1 else []
         paying_registration = registration if current.is_active or not active else active[0].registration
@@ -285,6 +281,13 @@ class BookingSection:
 
 def format_start(event: Event, fmt: Formatter) -> str:
     return fmt.when(event.spec.starts_ms(), event.spec.time_zone)
+
+
+def _course_terms(current: BookedOccurrence, first: BookedOccurrence, fmt: Formatter) -> str:
+    """Describe an occurrence's refund terms, which end with those of the course's first occurrence."""
+    deadlines_ms = [step.until_ms for step in usable_terms(first.event.spec, first.registration)]
+    last_ms = max([course_returns_ms(first.event.spec), *deadlines_ms])
+    return regular_terms(current.event.spec, current.registration, fmt, last_ms=last_ms)
 
 
 def _ticket_start(occurrence: BookedOccurrence, fmt: Formatter) -> str:

@@ -42,20 +42,23 @@ async def date_choice(
 ) -> DateChoice:
     """Show the requested month, or else the booked one if it has another date, or else that of `earliest`."""
     registration, event = access.registration, access.cached_event.event
-    month = requested_month(request) or event.spec.starts_local[:7]
+    month = requested_month(request) or event.spec.planned_start[:7]
     views = await rebookings.alternatives(registration, event, month=month) or []
     if not (views or requested_month(request)):
-        month = earliest.event.spec.starts_local[:7]
+        month = earliest.event.spec.planned_start[:7]
         views = await rebookings.alternatives(registration, event, month=month) or []
     chosen_id = lenient_query(request.scope).get("date")
     chosen = max(
         views,
-        key=lambda view: (view.event.id == chosen_id, view.event.spec.starts_local > event.spec.starts_local),
+        key=lambda view: (
+            view.event.id == chosen_id,
+            view.event.spec.planned_start > event.spec.planned_start,
+        ),
         default=None,
     )
     by_day: dict[int, list[OfferedDate]] = {}
     for view in views:
-        by_day.setdefault(int(view.event.spec.starts_local[8:10]), []).append(
+        by_day.setdefault(int(view.event.spec.planned_start[8:10]), []).append(
             _offered(view, registration, fmt)
         )
     return DateChoice(

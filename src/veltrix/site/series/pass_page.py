@@ -229,7 +229,7 @@ class PassSections:
             else "",
             paid=is_paid,
             ticket="" if type_name is None else type_name.best(language),
-            later=shown_offers[-1].event.spec.starts_local if len(offers) > _OFFERED_MAX else "",
+            later=shown_offers[-1].event.spec.planned_start if len(offers) > _OFFERED_MAX else "",
             goes_on=bool(
                 series
                 and any(occurrence.event not in booked for occurrence in active_occurrences(series, now_ms))

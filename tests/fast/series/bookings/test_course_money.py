@@ -16,6 +16,7 @@ from tests.support.invoices.bookings import book_paid_dates, invoices
 from tests.support.invoices.business import SELLER, sheets_of_month
 from tests.support.payments.shop import eventually, online_shop
 from tests.support.platform import new_idempotency_key
+from tests.support.rescheduling import EventClient, move_clock_to_utc, settle
 from tests.support.series.course_transfers import book_course_by_transfer, invoicing_platform, reference_on
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import advance_clock_to
@@ -349,3 +350,25 @@ async def test_dates_that_are_over_are_not_offered_for_cancelling():
         page = await (await sign_in(Role.MANAGER)).open(path)
         assert "Ada Lovelace" in page
         assert "Cancel all dates" not in page
+
+
+async def test_extra_that_is_bought_after_a_move_bears_no_part_of_the_fee():
+    book = {"key": "book", "title": "Book", "price": {"amount_minor": 1000}, "addon_to": []}
+    ticket = PRICED["categories"][0] | {"price": {"amount_minor": 4115}}  # so that the fee is rounded once
+    steps = [{"hours": 336, "percent": 100}, {"hours": 0, "percent": 50}]
+    terms = {"returning": True, "refund_steps": steps, "categories": [ticket, book]}
+    async with invoicing_platform() as platform:
+        page_path, ids, _, _ = await book_and_pay(platform, 0, terms)
+        path, organizer = f"/v1/registrations/{ids[0]}", platform.organizer
+        await organizer.post(f"{path}/dates/payments", json={"amount_minor": 6 * 4115})
+        first = EventClient(platform, (await platform.ledger.registration(ids[0])).event)
+        await move_clock_to_utc("2031-03-05T09:00")
+        await first.call("POST", "/reschedule", starts_at="2031-03-22T19:00", full_refund=False)
+        await settle()
+        for action, body in ("addons", {"seat": 1, "category": "book"}), ("payments", {"amount_minor": 1000}):
+            headers = {"idempotency-key": new_idempotency_key()}
+            (await organizer.post(f"{path}/{action}", json=body, headers=headers)).raise_for_status()
+        page = (await platform.public.get(f"{page_path}/cancel")).text
+        totals = await cancel_course(platform, page_path)
+        assert (totals["Fee"], totals["You get back"]) == ("€123.45", "€133.45")
+        assert "1 × Book: Full refund until" in page
