@@ -53,9 +53,8 @@ def render_mail(
 
     Branding images are linked under `base_url`.
     """
-    values = branding_values(branding, base_url, mail.event, with_cover=mail.kind.spec.layout.cover) | vars(
-        mail
-    )
+    values = branding_values(branding, base_url, mail.event, with_cover=mail.kind.spec.layout.cover)
+    values |= vars(mail)
     values |= {attribute: getattr(mail, attribute, "") for attribute in _OPTIONAL_LAYOUT_ATTRIBUTES}
     values["name"] = name
     values["all_tickets"] = f"{base_url}/tickets" if mail.event else ""

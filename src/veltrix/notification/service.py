@@ -112,10 +112,7 @@ class NotificationService:
             wake_fan_out=self._fan_outs.wake, throttle=throttle, clock=clock, tracer=tracer,
             endpoints=endpoints, should_yield_to_requests=requests_first,
         )  # fmt: skip
-        self._admin_actions = AdminActionRunner(
-            stores.notification_settings, stores.action_executor, shared_clock, dispatcher.wake,
-            tuple(transport.name for transport in mail), queries, stores.router,
-        )  # fmt: skip
+        self._admin_actions = _admin_actions(stores, queries, shared_clock, dispatcher, mail)
         self._planning: list[asyncio.Task[None]] = []
         self._dispatching: asyncio.Task[None] | None = None
 
@@ -174,6 +171,24 @@ class NotificationService:
 def _breakers(stores: NotificationStores, clock: Clock, settings: NotificationConfig) -> CircuitBreakers:
     rates = (settings.mail_rate_per_s, settings.webhook_rate_per_s)
     return CircuitBreakers(stores.deliveries, stores.action_executor, clock, *rates, settings.hold_unknown)
+
+
+def _admin_actions(
+    stores: NotificationStores,
+    queries: Queries,
+    clock: Clock,
+    dispatcher: Dispatcher,
+    mail: Sequence[MailTransport],
+) -> AdminActionRunner:
+    return AdminActionRunner(
+        stores.notification_settings,
+        stores.action_executor,
+        clock,
+        dispatcher.wake,
+        tuple(transport.name for transport in mail),
+        queries,
+        stores.router,
+    )
 
 
 async def _wait_or_cancel(tasks: Sequence[asyncio.Task[None]]) -> None:

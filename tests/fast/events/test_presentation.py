@@ -18,6 +18,7 @@ from tests.support.rescheduling import (
     open_event_client,
     settle,
 )
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.series import create_weekly_series, fetch_dates
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
@@ -210,6 +211,15 @@ async def test_dates_follow_their_series_except_in_their_own_fields():
         shown = [await date.call("GET", "/presentation") for date in dates[:3]]
         assert shown == [changed, changed | {"sections": []}, changed]
         assert "On tides" not in await page(event, f"/e/{dates[1].id}")
+
+
+async def test_the_confirmation_of_several_dates_has_the_instructions():
+    async with meetup(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (harness, event):
+        platform = harness.platform
+        dates = await fetch_dates(platform, await create_weekly_series(platform, event=event.id))
+        chosen = [{"event": date["event"], "seats": [ROOM_TICKET]} for date in dates[1:3]]
+        (await book(platform, booking_body([], dates=chosen))).raise_for_status()
+        assert await mailed_secrets(harness) == {"ada": IN_THE_ROOM}
 
 
 async def test_faults_name_their_fields_and_change_nothing():

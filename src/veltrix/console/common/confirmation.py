@@ -12,9 +12,9 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final
 
-from veltrix.console.common.events import event_json
+from veltrix.console.common.events import event_json, is_hybrid
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.console.common.presentations import is_hybrid, presentation_path
+from veltrix.console.common.presentations import presentation_path
 from veltrix.console.common.ticket_types import ticket_types
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
@@ -141,7 +141,7 @@ async def _count_told_of_link(visitor: Visitor, event: EventOut, join_url: str |
     if join_url and is_hybrid(event) and not event.id.startswith(SERIES):
         named = (await visitor.api.read(PresentationOut, presentation_path(event.id))).join_categories or []
         online_types = [each for each in ticket_types(event) if each.key in named]
-        if keys := ",".join(step.key for each in online_types for step in (*each.steps, each.last)):
+        if keys := ",".join(key for each in online_types for key in each.keys):
             query = {"q": " ", "status": "confirmed", "category": keys}  # only a search has a total
             page = await visitor.api.read(
                 RegistrationPage, f"/v1/events/{event.id}/registrations", **query, limit=1

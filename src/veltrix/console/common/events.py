@@ -18,6 +18,7 @@ from veltrix.domain.events.questions import YES_OR_NO
 from veltrix.domain.rescheduling import has_just_ended
 from veltrix.domain.rules_versions import Fix
 from veltrix.events.operations import has_ended_finally
+from veltrix.formatting.venues import Attendance, attendance_with
 from veltrix.payments.online.accounts import AccountOut
 from veltrix.registrations.lists import RegistrationPage
 from veltrix.registrations.summaries import EventSummary
@@ -185,3 +186,9 @@ def answer_labels(visitor: Visitor, question: QuestionOut) -> dict[str, str]:
     if question.kind in YES_OR_NO:
         return {key: visitor.text["people"][key] for key in ("true", "false")}
     return {key: text_of(label, visitor) for key, label in question.choices.items()}
+
+
+def is_hybrid(event: EventOut) -> bool:
+    """Whether the event has both a link to join and a venue to go to."""
+    venue = Text(event.venue.default, event.venue.values) if event.venue else None
+    return bool(event.join_url and attendance_with(venue, event.join_url) is Attendance.HYBRID)

@@ -117,9 +117,7 @@ class Visitor:
 
     @property
     def has_saved_mails(self) -> bool:
-        """Whether mails are only saved as files, for somebody who tries Veltrix on their own machine."""
-        is_local = self.console.settings.current.read_saved_mail is not None
-        return is_local and self.request.mail_state is MailState.NOT_SET_UP
+        return self.console.saves_mails(self.request)
 
     def _standing_notice(self) -> Notice | None:
         if self.has_saved_mails:
@@ -221,7 +219,7 @@ class Visitor:
         """Return `text`, which says that a mail will be sent, or a warning if mail delivery is not
         working.
         """
-        return _mail_notice(self.text, self.request.mail_state, text)
+        return self.console.mail_notice(self.request, text)
 
     def redirect(self, path: str, done: str = "") -> HttpResponse:
         """Redirect after a form; `done` names the text that confirms it."""
@@ -499,11 +497,24 @@ class ConsolePages:
         text = f"{name}={value}; Path={path}; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
         return b"set-cookie", text.encode()
 
+    def saves_mails(self, request: HttpRequest) -> bool:
+        """Whether mails are only saved as files, for somebody who tries Veltrix on their own machine."""
+        is_local = self.settings.current.read_saved_mail is not None
+        return is_local and request.mail_state is MailState.NOT_SET_UP
+
+    def mail_notice(self, request: HttpRequest, text: str) -> str:
+        """Return `text`, which announces a mail, or a warning if mail delivery is not working."""
+        if request.mail_state is MailState.WORKING or self.saves_mails(request):
+            return text
+        return str(texts(self.language(request), "console")["mail"]["instead"][request.mail_state.value])
+
     def render(self, request: HttpRequest, template: str, **values: Any) -> HttpResponse:
         """Render a page in the member's language."""
         language = self.language(request)
         translations = texts(language, "console")
         query = lenient_query(request.scope)
+        mail_outcome = "saved" if self.saves_mails(request) else request.mail_state.value
+        not_sent = translations["mail"]["not_sent"].get(mail_outcome, "")
         html = self._files.render(
             template,
             language,
@@ -515,7 +526,7 @@ class ConsolePages:
                 "language_names": language_names(),
                 "is_model_translated": is_model_translated,
                 "query": query,
-                "done": _confirmation(translations, query.get("done", ""), request.mail_state),
+                "done": _confirmation(translations, query.get("done", ""), not_sent),
                 "path": request.scope["path"],
                 "percent": lambda share: format_percent(round(share * 100), language),
                 "words": lambda text: _in_language(text, language),
@@ -525,7 +536,8 @@ class ConsolePages:
                 "navigation": None,
                 "standing_notice": None,
                 "branding": request.branding,
-                "promise": partial(_mail_notice, translations, request.mail_state),
+                "promise": partial(self.mail_notice, request),
+                "not_sent": not_sent,
                 "mail_state": request.mail_state.value,
                 **values,
             },
@@ -547,16 +559,11 @@ class ConsolePages:
         )
 
 
-def _confirmation(translations: Mapping[str, Any], name: str, mail_state: MailState) -> str:
-    """Return a form's success message, or a warning if its mail cannot be sent."""
-    if name in _MAIL_SUCCESS_KEYS and mail_state is not MailState.WORKING:
-        return str(translations["mail"]["not_sent"][mail_state.value])
+def _confirmation(translations: Mapping[str, Any], name: str, not_sent: str) -> str:
+    """Return a form's success message, or `not_sent`, which says why its mail has not left."""
+    if name in _MAIL_SUCCESS_KEYS and not_sent:
+        return not_sent
     return str(translations["done"].get(name, ""))
-
-
-def _mail_notice(translations: Mapping[str, Any], mail_state: MailState, text: str) -> str:
-    """Return `text`, which announces a mail, or a warning if mail delivery is not working."""
-    return text if mail_state is MailState.WORKING else str(translations["mail"]["instead"][mail_state.value])
 
 
 def _path_and_query(request: HttpRequest) -> str:

@@ -12,9 +12,7 @@ from veltrix.console.common.edit_conflicts import EditConflict, form_error_messa
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.common.text_edits import review_translations
 from veltrix.domain import limits
-from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import SERIES
-from veltrix.formatting.venues import Attendance, attendance_with
 from veltrix.schemas.events import EventOut
 from veltrix.web.form_merging import SEEN, field_hashes, merge_patch
 from veltrix.web.problems import Problem
@@ -75,9 +73,3 @@ def presentation_path(owner: str) -> str:
 
 def original_of(text: dict[str, Any] | None) -> str:
     return str(text["values"][text["default"]]) if text else ""
-
-
-def is_hybrid(event: EventOut) -> bool:
-    if not (event.venue and event.join_url):
-        return False
-    return attendance_with(Text(event.venue.default, event.venue.values), event.join_url) is Attendance.HYBRID

@@ -27,6 +27,8 @@ _shared_by_steps: Final = attrgetter(
 )
 """Gets the attributes that must be equal in all price steps of one ticket type."""
 Code = AccessCodeOut | CodeBatchOut
+ONLINE_POOL: Final = "online"
+"""The seats of a hybrid event's online guests."""
 
 
 class SteppedTicketType(NamedTuple):
@@ -99,6 +101,7 @@ def _group_price_steps(event: EventOut, *, extras: bool) -> list[SteppedTicketTy
     step_keys = {step.key for step in previous_steps.values()}
     types = []
     shared_pools = {venue_pool(event), *price_areas(event), *(day.key for day in event.days)}
+    shared_pools |= {ONLINE_POOL for category in event.categories if is_online(category.pools)}
     for key, last in by_key.items():
         if key not in step_keys:
             steps = _steps(last, previous_steps)
@@ -139,12 +142,16 @@ def currency_of(event: EventOut) -> str:
     return next((price for price in prices if price.amount_minor), prices[0]).currency
 
 
+def is_online(pools: list[str]) -> bool:
+    """Whether a category with these pools takes an online seat instead of a seat at the venue."""
+    return pools[:1] == [ONLINE_POOL]
+
+
 def venue_pool(event: EventOut) -> str:
-    """Return the key of the pool that all admissions share (the venue's capacity); empty if there is none."""
-    admissions = [category for category in event.categories if category.is_for_people]
-    return next(
-        (pool.key for pool in event.pools if all(pool.key in category.pools for category in admissions)), ""
-    )
+    """Return the key of the pool that all admissions to the venue share; empty if there is none."""
+    admissions = [category.pools for category in event.categories if category.is_for_people]
+    at_venue = [pools for pools in admissions if not is_online(pools)] or admissions
+    return next((pool.key for pool in event.pools if all(pool.key in pools for pools in at_venue)), "")
 
 
 def price_areas(event: EventOut) -> Mapping[str, int]:
@@ -169,6 +176,8 @@ def area_of(event: EventOut, ticket: SteppedTicketType) -> str:
 
 def seats_pool(event: EventOut, ticket: SteppedTicketType) -> str:
     """Return the key of the shared pool that the ticket type's seats come from, or an empty string."""
+    if is_online(ticket.last.pools):
+        return ONLINE_POOL
     return "" if not ticket.last.is_for_people else area_of(event, ticket) or venue_pool(event)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from veltrix.console.common.pages import Fields
+from veltrix.console.common.ticket_types import ONLINE_POOL
 from veltrix.console.setup.event_presets import standard_text
 from veltrix.domain import limits
 from veltrix.domain.events.event import Text
@@ -12,7 +13,7 @@ from veltrix.formatting.number_parsing import parse_count
 from veltrix.formatting.venues import Attendance, attendance_with
 
 ONLINE: Final = "online"
-"""The key of the online ticket type and of its pool."""
+"""The key of the online ticket type."""
 
 
 def is_hybrid(event: dict[str, Any]) -> bool:
@@ -24,16 +25,17 @@ def is_hybrid(event: dict[str, Any]) -> bool:
 def with_online_ticket(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
     """Add an online ticket at the regular price to the request body of a new event."""
     languages, seats = event["languages"], fields.get("online_seats", "").strip()
-    *early, regular = event["categories"]
+    regular = max(event["categories"], key=lambda category: category["price"]["amount_minor"])
     room = regular | {"title": standard_text(languages, "event_tickets", "room")}
     online = regular | {
         "key": ONLINE,
         "title": standard_text(languages, "event_tickets", ONLINE),
-        "pools": [ONLINE],
+        "pools": [ONLINE_POOL],
     }
     online.pop("after", None)
-    pool = {"key": ONLINE, "capacity": parse_count(seats) if seats else limits.ONLINE_SEATS}
-    hybrid = event | {"pools": [*event["pools"], pool], "categories": [*early, room, online]}
+    pool = {"key": ONLINE_POOL, "capacity": parse_count(seats) if seats else limits.ONLINE_SEATS}
+    at_venue = [room if category is regular else category for category in event["categories"]]
+    hybrid = event | {"pools": [*event["pools"], pool], "categories": [*at_venue, online]}
     if "waitlist" in event:  # with "strict", a queue for the room would announce a waitlist to online guests
         hybrid["waitlist"] = event["waitlist"] | {"mode": "skip"}
     return hybrid

@@ -24,6 +24,7 @@ from veltrix.console.common.origins import with_origin
 from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
+from veltrix.console.common.ticket_types import is_online, ticket_types
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.events.beacon_status import BeaconStatus
@@ -119,11 +120,7 @@ class _StepBuilder:
                 "questions", ", ".join(questions), f"{self._event_path}/settings/questions", dialog=False
             )
         if sentences.is_paid:
-            methods, href = sentences.payment_methods(), f"{self._event_path}/settings/methods?from=overview"
-            if methods:
-                yield self._step("methods", methods, href)
-            else:
-                yield self._step("methods", sentences.say("not_set"), href, "to_do", "choose")
+            yield self._methods()
             if account := await self._account():
                 yield account
             yield await self._vat()
@@ -164,6 +161,17 @@ class _StepBuilder:
         )
         capacity = sum(pool.capacity for pool in event.pools if pool.key in counted_keys)
         return str(self._visitor.text["new_event"]["seat_count"].format(count=capacity))
+
+    def _methods(self) -> Step:
+        href, payment = f"{self._event_path}/settings/methods?from=overview", self._event.payment
+        if not (methods := self._sentences.payment_methods()):
+            return self._step("methods", self._sentences.say("not_set"), href, "to_do", "choose")
+        sells_online_seats = any(
+            each.may_cost and is_online(each.last.pools) for each in ticket_types(self._event)
+        )
+        if sells_online_seats and payment and not (payment.online or payment.transfer):
+            return self._step("methods", self._words["no_door_online"], href, "warning")
+        return self._step("methods", methods, href)
 
     async def _draw(self) -> Step | None:
         """Return the step for the event's draw (ticket lottery), if it has one.

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.console.common.edit_conflicts import merge_edits
-from veltrix.console.common.events import read_event
+from veltrix.console.common.events import is_hybrid, read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
-from veltrix.console.common.presentations import EditedPresentation, is_hybrid, original_of
+from veltrix.console.common.presentations import EditedPresentation, original_of
 from veltrix.console.common.text_edits import edited_text
 from veltrix.console.common.ticket_types import ticket_types
 from veltrix.ports.access import Scope

@@ -23,8 +23,10 @@ import msgspec
 from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.text_edits import edited_text
 from veltrix.console.common.ticket_types import (
+    ONLINE_POOL,
     SteppedTicketType,
     currency_of,
+    is_online,
     is_over,
     price_areas,
     step_pool,
@@ -150,7 +152,8 @@ class TicketTypesParser:
         for step in self.categories:
             valid_days = step.get("days") or None
             is_changed = form.text("seats_day") or stored_days.get(step["key"], ()) != valid_days
-            if is_changed and is_for_people(step) and isinstance(step["pools"], list):
+            is_at_venue = isinstance(step["pools"], list) and not is_online(step["pools"])
+            if is_changed and is_for_people(step) and is_at_venue:
                 others = [pool for pool in step["pools"] if pool not in days]
                 step["pools"] = others + [day for day in valid_days or days if day in self.pools]
 
@@ -229,21 +232,27 @@ class TicketTypesParser:
         for stored_type in self._stored_types.values():
             own_pool = self.pools.get(stored_type.pool)
             if (
-                pool["key"] == self._venue_pool
+                pool["key"] == self._seats_pool(stored_type.key)
                 and own_pool is not None
                 and own_pool["capacity"] == old_capacity
             ):
                 own_pool["capacity"] = self.pools[pool["key"]]["capacity"]
 
+    def _seats_pool(self, type_key: str) -> str:
+        """Return the pool from which a ticket type without a price area takes its seats."""
+        stored_type = self._stored_types.get(type_key)
+        return ONLINE_POOL if stored_type and is_online(stored_type.last.pools) else self._venue_pool
+
     def _resize(self, pool: str, row: Row, name: str) -> None:
         """Set a pool's capacity from the field `name`, which counts tickets rather than seats.
 
-        An empty field means the capacity of the row's price area, or else of the venue pool.
+        An empty field means the capacity of the row's price area, or else of the venue or the online seats.
         """
         self._error_fields[f"pool {pool}"] = row.prefix + name
         capacity: Any = row.integer(name)
         seat_count = people_per_ticket(row.top_level_row) or 1
-        shared_pool = self.pools.get(row.text("area") or self._venue_pool)
+        seats_pool = self._seats_pool(row.top_level_row.text("key"))
+        shared_pool = self.pools.get(row.text("area") or seats_pool)
         if isinstance(capacity, int):
             capacity *= seat_count
             is_new_quantity = name == "seats" and row.prefix.startswith("t") and row.changed(name)
@@ -253,7 +262,7 @@ class TicketTypesParser:
         elif capacity is None:
             capacity = (
                 ParseFailure("missing")
-                if shared_pool is None or pool == self._venue_pool
+                if shared_pool is None or pool == seats_pool
                 else shared_pool["capacity"]
             )
         type_keys = (stored_step.key for stored_step in self._event.categories if pool in stored_step.pools)

@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from veltrix.console.common.events import is_hybrid
 from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.ticket_types import (
@@ -32,9 +33,7 @@ from veltrix.console.tickets.form_fields import IS_EXTRA_BY_LETTER, fields_of
 from veltrix.console.tickets.form_parsing import Sales, TicketTypesParser, is_for_people, people_per_ticket
 from veltrix.console.tickets.form_values import Row, default_text
 from veltrix.domain import limits
-from veltrix.domain.events.event import Text
 from veltrix.formatting.number_parsing import ParseFailure, parse_count
-from veltrix.formatting.venues import Attendance, attendance_with
 from veltrix.schemas.events import EventOut
 
 _CODE_FIELD_BY_LETTER: Final = {"c": "access_codes", "b": "code_batches"}
@@ -127,9 +126,8 @@ def patch_of(
 
 def default_payment(event: EventOut) -> dict[str, Any]:
     """Return a patch that ensures a usable payment method: at the door, or online for an online event."""
-    venue = Text(event.venue.default, event.venue.values) if event.venue else None
     payment = event.payment
-    if not event.join_url or attendance_with(venue, event.join_url) is not Attendance.ONLINE:
+    if not event.join_url or is_hybrid(event):
         return {} if payment else {"payment": {"at_door": True}}
     # An event that is only online has no door at which to pay.
     if payment and (payment.online or payment.transfer):

@@ -26,6 +26,7 @@ from veltrix.console.common.ticket_types import (
     code_protected_keys,
     codes_of,
     currency_of,
+    is_online,
     is_over,
     key_of,
     seat_limit,
@@ -232,14 +233,15 @@ class TicketsView:
 
     def pools(self, fields: Fields) -> dict[str, str]:
         """The labels of the shared capacities, by the prefix of their fields."""
+        has_online_seats = any(is_online(ticket_type.last.pools) for ticket_type in self._types)
         labels = {}
         for row in Row(fields, {}).rows("p"):
             pool = row.text("key")
             type_names = [
                 self.names[ticket_type.key] for ticket_type in self._types if pool in ticket_type.last.pools
             ]
-            is_venue_pool = pool == venue_pool(self._event)
-            names = self._words["all_tickets"] if is_venue_pool else ", ".join(type_names) or pool
+            is_for_all = pool == venue_pool(self._event) and not has_online_seats
+            names = self._words["all_tickets"] if is_for_all else ", ".join(type_names) or pool
             labels[row.prefix] = self.days.get(pool, names)
         return labels
 

@@ -301,9 +301,14 @@ def bank_transfer_is_late(spec: EventSpec, now_ms: int) -> bool:
 
 def for_donors(page: EventPageView, spec: EventSpec) -> EventPageView:
     """Return the view for an order of only donations, whose buyer does not come to the door."""
-    ways = [way for way in page.ways_to_pay if way.value != PaymentMethod.AT_DOOR]
     questions = [question for question in page.questions if question.key in spec.form.donor_keys]
-    return page._replace(questions=questions, ways_to_pay=ways or page.ways_to_pay)
+    return without_door(page)._replace(questions=questions)
+
+
+def without_door(page: EventPageView) -> EventPageView:
+    """Return the view without payment at the door, unless there is no other way to pay."""
+    ways = [way for way in page.ways_to_pay if way.value != PaymentMethod.AT_DOOR]
+    return page._replace(ways_to_pay=ways or page.ways_to_pay)
 
 
 def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool) -> list[PaymentOption]:

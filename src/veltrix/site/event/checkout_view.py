@@ -39,7 +39,7 @@ from veltrix.formatting.refund_terms import discount_text
 from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.ports.queries import EventView
 from veltrix.series.occupancy import free_seats_for
-from veltrix.site.common.event_view import EventPageView, for_donors
+from veltrix.site.common.event_view import EventPageView, for_donors, without_door
 from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
     assign_addons,
@@ -198,6 +198,8 @@ class Checkout:
         }
         if self.is_donation:
             self.page = for_donors(page_view, self._spec)
+        elif online_types and not set(online_types).isdisjoint(self.steps):  # the link needs a payment
+            self.page = without_door(page_view)
         self._addons_fit = assign_addons(self.values, admission_types, addons)
         self.slots = SlotSelection(view, self.values, self.steps, fmt)
         self.quote = quote_form(view, self.values, self.steps, applied, fmt)

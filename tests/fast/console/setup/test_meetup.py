@@ -53,6 +53,45 @@ async def test_a_venue_and_a_link_give_two_tickets_with_their_own_limits():
         assert 'id="online_seats-error"' in owner.page.text
 
 
+async def test_a_further_ticket_shares_the_room_and_each_limit_changes_alone():
+    async with running_console() as (platform, _, sign_in):
+        owner = await sign_in()
+        event = await create(platform, owner, online_seats="60")
+
+        async def edit(query, fields):
+            forms = map(form_of, (await owner.open(f"{path}?{query}")).split("</form>"))
+            row = next(iter(fields)).partition(".")[0]
+            return await owner.send(next(form for form in forms if f"{row}.key" in form) | fields, path)
+
+        path = f"{event.console}/tickets"
+        page = await edit("add=t", {"t2.title": "Student"})
+        assert "60 for In the room, Student · 60 for Online" in page
+        await edit("edit=seats", {"p0.seats": "80"})
+        assert await seats_by_ticket(event) == {"In the room": [80], "Online": [60], "Student": [80, 80]}
+        await edit("edit=seats", {"p1.seats": "500"})
+        await edit("edit=t-online", {"t1.seats": "300"})
+        assert (await seats_by_ticket(event))["Online"] == [500, 300]
+
+
+async def test_online_guests_pay_the_regular_price_and_not_at_the_door():
+    async with running_console() as (platform, _, sign_in):
+        owner, warning = await sign_in(), "Online guests cannot pay at the door"
+        event = await create(platform, owner, kind="talk", price="10", currency="EUR", pay="at_door")
+        assert warning in owner.page.text
+        categories = (await event.call("GET"))["categories"]
+        prices = {each["title"]["values"]["en"]: each["price"]["amount_minor"] for each in categories}
+        assert prices["In the room"] == prices["Online"] == 1000
+
+        account = {"account_holder": "Acme", "iban": "DE89370400440532013000"}
+        await event.call("PATCH", payment={"transfer": account})
+        assert warning not in await owner.open(event.console)
+        await event.call("POST", "/open")
+        for ticket, has_door in (("regular", True), ("online", False)):
+            details = await platform.public.get(f"/e/{event.id}?step=details&n.{ticket}=1")
+            assert "bank transfer" in details.text.lower()
+            assert ('value="at_door"' in details.text) is has_door
+
+
 async def test_pinned_rules_keep_the_single_ticket():
     async with running_console(rules_version=14) as (platform, _, sign_in):
         event = await create(platform, await sign_in())
@@ -140,8 +179,9 @@ async def test_a_local_console_is_calm_and_shows_owners_their_mails():
         await event.order("Ada", [{"category": "online"}])
         await platform.public.post("/console/sign-in", data={"email": "owner@example.org"})
         await settle()
-        pages += [await owner.open(event.console + tab) for tab in ("", "/people", "/settings")]
-        assert not any("/console/mail-account" in page or "saved instead" in page for page in pages)
+        pages += [await owner.open(event.console + tab) for tab in ("", "/people", "/add", "/settings")]
+        assert not re.search("/console/mail-account|saved instead|mail is not set up", "".join(pages))
+        assert "E-mail saved" in await owner.open(f"{event.console}/people?done=sent")
 
         notices = {
             each["kind"]: each["id"] for each in (await platform.organizer.get("/v1/notices")).json()["items"]
