@@ -246,6 +246,7 @@ MAY_DIFFER = (
         r".*/summary\b.*",
         r"body\.(registrations\.confirmed|hours\[\](\.registrations)?)",
     ),
+    ExpectedChange("A provider's fee grows with the payment.", r".*[/-]payments\b.*", r".*\.fee_minor"),
     ExpectedChange("Donors' orders have facts.", field=r"body\.(resume_cursor|after|Recent deliveries\[\])"),
     ExpectedChange(
         "A day with only donations has sales.",

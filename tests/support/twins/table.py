@@ -30,7 +30,7 @@ class Twin:
 
 TWINS = {
     "donation": Twin(
-        donation.WithDonations, (2014, 2003, 2005, 2020), donation.MAY_DIFFER, donation.WithoutDonations
+        donation.WithDonations, (81005, 81002, 81003), donation.MAY_DIFFER, donation.WithoutDonations
     ),
     "restart": Twin(
         Restarting,
