@@ -127,10 +127,8 @@ def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
 
 def extended_pass(spec: EventSpec, registration: Registration, at_ms: int) -> Pass:
     """Return the state of the passes, valid at least to the end of this time's day."""
-    state, until_ms = (
-        pass_state(registration),
-        _end_of_day_ms(_local_date(at_ms, spec.time_zone), spec.time_zone),
-    )
+    state = pass_state(registration)
+    until_ms = _end_of_day_ms(_local_date(at_ms, spec.time_zone), spec.time_zone)
     return replace(state, until_ms=until_ms) if until_ms > valid_until_ms(spec, registration) else state
 
 

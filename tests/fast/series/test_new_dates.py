@@ -6,7 +6,13 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.platform import running_platform
-from tests.support.rescheduling import EventClient, move_clock_to_utc, open_event_client, schedule_message
+from tests.support.rescheduling import (
+    EventClient,
+    move_clock_to_utc,
+    open_event_client,
+    schedule_message,
+    settle,
+)
 from tests.support.series.priced_dates import TIMES
 from tests.support.series.priced_series import accepted
 from tests.support.series.series import add_date, create_weekly_series, date_clients, fetch_dates
@@ -101,3 +107,14 @@ async def test_a_message_that_an_outage_has_made_late_still_belongs_to_the_serie
         await asyncio.sleep(120)
         assert (await first.call("GET", "/messages"))["items"][0]["reason"] == "late"
         assert list(await scheduled(await add_date(platform, series, MAY))) == ["Towel"]
+
+
+async def test_the_series_lists_its_messages_by_their_sending_time():
+    async with running_console() as (platform, _, sign_in):
+        series = await create_weekly_series(platform, rule="FREQ=WEEKLY;COUNT=2")
+        first, last = await date_clients(platform, series)
+        await schedule_message(last, "Cake", **DAY_BEFORE)
+        await settle()
+        await schedule_message(first, "Towel", **DAY_BEFORE)
+        page = await (await sign_in()).open(f"/console/series/{series}/messages")
+        assert page.index("Cake") < page.index("Towel")

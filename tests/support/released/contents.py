@@ -17,15 +17,15 @@ from python_calamine import CalamineWorkbook
 
 
 def content_of(file: bytes) -> Any:
-    """Extract the content of a PDF, archive, workbook, QR code, XML or CSV file. An SVG is hashed."""
+    """Extract the content of a PDF, archive, workbook, QR code, XML or CSV file. Other images are hashed."""
     if file.startswith(b"%PDF"):
         return _pdf(file)
     if file.startswith(b"PK"):
         return _archive(file)
-    if file.startswith(b"\x89PNG"):
-        (code,) = zxingcpp.read_barcodes(Image.open(io.BytesIO(file)).convert("L"))
-        return {"qr_code": code.text}
-    if b"<svg" in file[:200]:
+    is_png = file.startswith(b"\x89PNG")
+    if is_png and (codes := zxingcpp.read_barcodes(Image.open(io.BytesIO(file)).convert("L"))):
+        return {"qr_code": " ".join(code.text for code in codes)}
+    if is_png or b"<svg" in file[:200]:
         return {"sha256": hashlib.sha256(file).hexdigest()}
     if file.startswith(b"<?xml"):
         return _element(ET.fromstring(file))

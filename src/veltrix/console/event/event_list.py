@@ -246,16 +246,10 @@ async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
         ),
         None,
     )
-    state = (
-        next_occurrence.status
-        if next_occurrence
-        else ("postponed" if series.coming else "ended")
-        if not series.next_at
-        else "open"
-        if series.open
-        else "draft"
-    )
+    state = "postponed" if series.coming else "ended"
     if series.next_at:
+        state_of_new_dates = "open" if series.open else "draft"
+        state = (next_occurrence and next_occurrence.status) or state_of_new_dates
         when += " · " + words["next"].format(day=visitor.fmt.day(series.next_at, series.time_zone))
     return EventListCard(
         id=series.id,

@@ -99,7 +99,7 @@ class MessagePages:
 
     @console_page("GET", "/series/{series}/messages", "seriesMessages", Scope.READ)
     async def list_series_messages(self, visitor: Visitor) -> HttpResponse:
-        """List the messages of a series' recent and upcoming occurrences.
+        """List the messages of a series' recent and upcoming occurrences, the last to be sent first.
 
         A new message goes to all upcoming ones.
         """
@@ -117,7 +117,7 @@ class MessagePages:
                 rows += [await _summary(visitor, event, message) for message in messages]
         return visitor.page(
             "messages.html",
-            rows=sorted(rows, key=lambda row: row.message.created_at, reverse=True),
+            rows=sorted(rows, key=lambda row: _sending_time(row.message), reverse=True),
             next_page="",
             new=whole_series.next_event
             and f"/console/events/{whole_series.next_event}/messages/new?dates=upcoming",
@@ -375,6 +375,10 @@ def fields_of(message: MessageOut, event: EventOut) -> Fields:
     if send.hours is not None:
         fields[f"{send.when}.days"] = str(send.hours // _HOURS_PER_DAY)
     return fields
+
+
+def _sending_time(message: MessageOut) -> str:
+    return message.sends_at or message.began_at or message.ended_at or message.created_at
 
 
 def _status(message: MessageOut) -> str:

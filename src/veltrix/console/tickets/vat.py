@@ -101,9 +101,8 @@ async def _sold_options(visitor: Visitor, event: EventOut, type_keys: set[str]) 
     totals = (await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")).tickets
     sold = sum(total.taken for total in totals if total.category in paid_keys)
     words = visitor.text["questions"]["choices"]
-    if (
-        event.series or isinstance(visitor.api, SeriesAsEventApi)
-    ) and event.status != "draft":  # the change may reach other dates, and passes
+    is_series = event.series or isinstance(visitor.api, SeriesAsEventApi)
+    if is_series and event.status != "draft":  # the change may reach other dates, and passes
         return [("", words["correct_all_vat"]), ("1", words["keep_sold_vat"])]
     return [("", words["correct_vat"].format(count=sold)), ("1", words["keep_sold_vat"])] if sold else []
 

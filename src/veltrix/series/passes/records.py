@@ -60,6 +60,11 @@ class PassSaleStore:
         too_late_ms = sale.spec.planned_end_ms() - limits.SERIES_RECHECK_MS
         return record is not None and record.value.new_date_ms > max(record.document.created_ms, too_late_ms)
 
+    async def ended_before_update(self, sale: Event) -> bool:
+        """Whether the sale has ended under a release without these records."""
+        record = await self.records.get(sale.organizer, sale.id)
+        return record is None or record.document.created_ms > sale.spec.planned_end_ms()
+
     async def raise_to(self, sale: Event, **numbers: int) -> None:
         """Raise fields of `PassSale` to at least these numbers."""
 

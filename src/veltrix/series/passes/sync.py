@@ -57,6 +57,7 @@ from veltrix.series.occurrence_generator import (
 from veltrix.series.passes.labels import gift_sale_title, pass_sale_title, pass_text, series_title_in
 from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION
 from veltrix.series.records import KIND, PassSaleSettings, Series, SeriesStore
+from veltrix.series.schemas import is_manually_edited
 from veltrix.web.problems import Problem
 
 _ENDLESS_SALE_DURATION: Final = timedelta(days=5 * 365)
@@ -128,12 +129,19 @@ class PassSaleSync:
         for occurrence in () if series.open else occurrences:
             view = await self._queries.event(occurrence.event) if occurrence.event else None
             if view is not None and view.event.status in PUBLISHED_STATUSES:
-                # `hashes` holds the event's key, which decrypts the texts of its access codes.
-                hashes = (await self._event_cache.find(view.event.id)).hashes
-                occurrence_body = body_of_spec(view.event.spec, hashes)
+                occurrence_body = await self._body_of(view.event)
                 on_sale = True
                 break
         last_start = "" if is_endless else _last_start(series, now_ms)
+        return await self._settings_of(organizer, occurrence_body, last_start, on_sale=on_sale)
+
+    async def _body_of(self, date: Event) -> dict[str, Any]:
+        # `hashes` holds the event's key, which decrypts the texts of its access codes.
+        return body_of_spec(date.spec, (await self._event_cache.find(date.id)).hashes)
+
+    async def _settings_of(
+        self, organizer: str, occurrence_body: Mapping[str, Any], last_start: str, *, on_sale: bool
+    ) -> PassSaleSettings:
         # Passes exist only for admission tickets, not for add-ons or donations (which admit nobody).
         tax_by_ticket_type = {
             ticket_type["key"]: {name: ticket_type[name] for name in _TAX_FIELDS}
@@ -191,7 +199,9 @@ class PassSaleSync:
             membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
             # Without an explicit `full_refund_until`, the API may offer buyers a refund for the change.
             options: dict[str, object] = {"full_refund_until": None}
-            if "categories" in patch and await self._keeps_sold_vat(series):
+            # The VAT of a new term is no correction of the passes that were sold before the break.
+            had_break = not old_settings.on_sale and view.event.status is EventStatus.CLOSED
+            if "categories" in patch and (had_break or await self._keeps_sold_vat(series)):
                 options["keep_sold_vat"] = True
             for name, value in patch.items():  # separately, so that a refused field does not block the others
                 await self._send_ignoring_refusal(context, "PATCH", path, {name: value} | options, membership)
@@ -228,12 +238,12 @@ class PassSaleSync:
 
     async def resume(self, sale: Event, series_id: str, settings: PassSaleSettings) -> None:
         """Turn an ended sale into a closed one, which the next sync updates and opens. Raises `Problem`."""
-
-        def as_closed(series: Series) -> Series:
-            synced = msgspec.structs.replace(series.card_model or settings, last=settings.last, on_sale=False)
-            return msgspec.structs.replace(series, card_model=synced)
-
-        await self._store.update(sale.organizer, series_id, as_closed)
+        series = (await self._store.find(sale.organizer, series_id)).value
+        inherited = await self._settings_at_end(sale, series) or settings
+        closed = msgspec.structs.replace(inherited, last=settings.last, on_sale=False)
+        await self._store.update(
+            sale.organizer, series_id, lambda current: msgspec.structs.replace(current, card_model=closed)
+        )
         now = local_time(self._clock.now_ms(), sale.spec.time_zone)
         starts = sale.spec.starts_local if _sale_end(settings, sale.spec.starts_local) > now else now
         spec = replace(sale.spec, starts_local=starts, ends_local=_sale_end(settings, starts))
@@ -243,6 +253,21 @@ class PassSaleSync:
         refusal = await self._submit(await self._event_cache.latest(sale.id), command)
         if refusal and refusal is not Refusal.VERSION_CONFLICT:  # another job may have been first
             raise Problem(refusal)
+
+    async def _settings_at_end(self, sale: Event, series: Series) -> PassSaleSettings | None:
+        """Return what an ended sale has inherited.
+
+        Release 1.1.0 counted later changes as synced although the sale refused them. The last regular date
+        of such a sale still has the settings of that time.
+        """
+        if await self._store.pass_sales.ended_before_update(sale):
+            for date in reversed(series.dates):
+                was_served = date.event and date.starts <= sale.spec.ends_local
+                view = await self._queries.event(date.event) if was_served else None
+                if view and not is_manually_edited(date, view):
+                    body = await self._body_of(view.event)
+                    return await self._settings_of(sale.organizer, body, date.starts, on_sale=False)
+        return series.card_model
 
     async def _submit(self, sale: CachedEvent, command: CloseEvent | ChangeEvent) -> Refusal | None:
         name = _command_name(type(command), sale.event.version)

@@ -3,13 +3,15 @@
 import pytest
 
 from tests.support.clock import wall_clock
+from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import new_idempotency_key, notices_of, order_body, running_platform
 from tests.support.rescheduling import EventClient, move_clock_to_utc, settle
 from tests.support.series.changes import series_mails
 from tests.support.series.passes import OFFER, book, buy_pass, create_pass_sale, post_as_holder
-from tests.support.series.priced_series import accepted, as_staff
-from tests.support.series.series import add_date, date_clients, platform_before_update
+from tests.support.series.priced_series import accepted, as_staff, ticket_type
+from tests.support.series.series import add_date, date_clients, platform_before_update, wait_for_series
 from tests.support.site.order_page import fetch_page_text
+from veltrix.series.records import SeriesStore
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
@@ -113,6 +115,39 @@ async def test_the_update_reopens_nothing_until_the_next_new_date(was_closed):
         assert not (await passes_of(platform, series))["open"]
         await add_date(platform, series, "2031-09-30T19:00")
         assert (await passes_of(platform, series))["open"] is not was_closed
+
+
+@pytest.mark.parametrize(("own_percent", "resumed_percent"), [(19, 7), (5, 5)])
+async def test_a_sale_that_ended_before_the_update_resumes_with_todays_settings(own_percent, resumed_percent):
+    async with platform_before_update() as (platform, update):
+        taxed = ticket_type("std", 1000, tax_percent=19)
+        series, sale_id = await create_pass_sale(platform, categories=[taxed])
+        sale = EventClient(platform, sale_id)
+        (offer,) = (await sale.call("GET"))["categories"]
+        await sale.call("PATCH", categories=[offer | {"tax_percent": own_percent}])
+        await buy_pass(platform, sale.id)
+        sold = (await sale.call("GET", "/report"))["tickets"][0]["tax_minor"]
+        await take_break(platform, sale.id)
+        autumn = await add_date(platform, series, AUTUMN)
+        patch = TRANSFER_PAYMENT | {"categories": [taxed | {"tax_percent": 7}]}
+        change = {"event": autumn.id, "patch": patch}
+        accepted(await platform.organizer.post(f"/v1/series/{series}/changes", json=change))
+        await wait_for_series(platform, series)
+
+        def as_synced_by_1_1_0(stored):
+            stored.card_model.tickets["std"]["tax_percent"] = 7
+            stored.card_model.fields["payment"] = stored.template["payment"] | {"at_door": False}
+            return stored
+
+        store = SeriesStore(platform.externals.ports, platform.signer)
+        await store.update("acme", series, as_synced_by_1_1_0)
+        await update()
+        await add_date(platform, series, "2031-10-14T19:00")
+
+        resumed = await sale.call("GET")
+        assert (resumed["status"], resumed["categories"][0]["tax_percent"]) == ("open", resumed_percent)
+        assert resumed["payment"]["transfer"]["account_holder"] == "Acme"
+        assert (await sale.call("GET", "/report"))["tickets"][0]["tax_minor"] == sold
 
 
 async def test_the_passes_of_a_sale_that_was_replaced_count_again_after_the_update():
