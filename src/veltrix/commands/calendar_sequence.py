@@ -41,10 +41,12 @@ def calendar_entries(
     uid, sequence = entry_identity(registration.id, ticket_number, person, sequence)
     schedule = party_schedule(event.spec, registration, [ticket_number] if ticket_number else ())
     is_void = event.status is EventStatus.CANCELLED or registration.status not in ACTIVE
-    join_url = presentation.for_holder(event, registration, ticket_number).join_url
+    holder = presentation.for_holder(event, registration, ticket_number)
     return [
-        CalendarEntry(replace(event, spec=spec), period_uid, sequence, is_void or is_cancelled, join_url)
-        for period_uid, spec, is_cancelled in calendar_periods(event.spec, uid, schedule)
+        CalendarEntry(
+            replace(event, spec=spec), period_uid, sequence, is_void or is_cancelled, holder.join_url
+        )
+        for period_uid, spec, is_cancelled in calendar_periods(holder.as_attended(event.spec), uid, schedule)
     ]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -13,6 +14,8 @@ from veltrix.domain.orders.registration import PaymentMethod, Registration, Regi
 from veltrix.domain.statement import unpaid_minor
 from veltrix.texts import texts
 
+ONLINE_POOL: Final = "online"
+"""The key of the seats for a hybrid event's online guests."""
 _ONLINE: Final = re.compile(
     r"(?:(?:also|auch|aussi|only|nur) )?(?:online|en ligne|web(?:inar|inaire|cast)|live[- ]?stream)"
     r"(?:[- ](?:only|event|meeting|course|kurs|seminar|veranstaltung)| (?:via|on|per|über|sur) .+)?",
@@ -59,6 +62,11 @@ def may_attend_remotely(spec: EventSpec) -> bool:
 def is_joined_by_link(spec: EventSpec) -> bool:
     """Whether the event is only online, so that no ticket is scanned."""
     return spec.join_url is not None and attendance_of(spec) is Attendance.ONLINE
+
+
+def takes_online_seat(pools: Sequence[str]) -> bool:
+    """Whether a ticket type with these pools takes an online seat instead of a seat at the venue."""
+    return bool(pools) and pools[0] == ONLINE_POOL
 
 
 def with_https(typed: str) -> str:

@@ -6,13 +6,14 @@ The registration service stores the presentation beside the ledger, and the noti
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple, Protocol
 
 import msgspec
 
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.orders.registration import Registration, Ticket
-from veltrix.formatting.venues import Attendance, attendance_of, may_join
+from veltrix.formatting.venues import Attendance, attendance_of, may_join, takes_online_seat
 
 
 class Card(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -44,8 +45,14 @@ class HolderDetails(NamedTuple):
 
     join_url: str = ""
     instructions: tuple[Instruction, ...] = ()
-    attends_online: bool = False
-    """Whether all of the reader's tickets are online tickets of a hybrid event."""
+    attendance: Attendance | None = None
+    """Set if the reader's tickets for a hybrid event are only for the venue, or only for online seats."""
+
+    def as_attended(self, spec: EventSpec) -> EventSpec:
+        """Return the event without the way to attend for which the reader has no ticket."""
+        if self.attendance is Attendance.ONLINE:
+            return replace(spec, venue=None)
+        return replace(spec, join_url=None) if self.attendance else spec
 
 
 NO_HOLDER: Final = HolderDetails()
@@ -90,13 +97,16 @@ class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
         if not items:
             return NO_HOLDER
         held_types = list(dict.fromkeys(item.category for item in items))
-        online_types = self.online_types(spec)
-        gets_link = online_types is None or any(key in online_types for key in held_types)
-        return HolderDetails(
-            (spec.join_url or "") if gets_link else "",
-            self._instructions(spec, held_types, languages),
-            attends_online=all(item.category in (online_types or ()) for item in items if item.admits),
+        instructions = self._instructions(spec, held_types, languages)
+        join_url, online_types = spec.join_url or "", self.online_types(spec)
+        if online_types is not None and set(online_types).isdisjoint(held_types):
+            return HolderDetails("", instructions, Attendance.IN_PERSON)
+        is_only_online = online_types is not None and all(
+            takes_online_seat(ticket_type.pools)
+            for item in items
+            if item.admits and (ticket_type := spec.ticket_type(item.category))
         )
+        return HolderDetails(join_url, instructions, Attendance.ONLINE if is_only_online else None)
 
     def _instructions(
         self, spec: EventSpec, held_types: Sequence[str], languages: Sequence[str]

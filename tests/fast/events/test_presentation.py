@@ -72,6 +72,24 @@ async def test_each_holder_gets_what_belongs_to_the_ticket():
         assert {name: secrets_in(text) for name, text in reminders.items()} == expected
 
 
+async def test_tickets_and_mails_name_only_the_holders_way_to_attend():
+    categories = [*MEETUP["categories"], {"key": "both", "pools": ["room"]}]
+    async with meetup(categories=categories) as (harness, event):
+        await event.call("PUT", "/presentation", join_categories=["online", "both"])
+        orders = {key: await event.order(key, [{"category": key}]) for key in ("room", "online", "both")}
+        await settle()
+        mails = {mail.recipient: parse_mail(mail.content) for mail in harness.mailbox.sent.values()}
+        await move_clock_to_utc("2031-05-01T07:00")
+        for key, order in orders.items():
+            mail, ticket = mails[f"{key}@example.org"], await page(event, f"/r/{order['link']}")
+            calendar = await page(event, f"/r/{order['link']}/calendar.ics")
+            for text in (mail.html, str(dict(mail.calendar)), ticket, calendar):
+                assert ("Boathouse" in text) is (key != "online")
+            for text in (mail.html, ticket):
+                assert ("or online" in text) is (key == "both")
+                assert ("QR code" in text) is (key != "online")
+
+
 async def test_no_route_tells_the_public_donors_former_holders_or_unpaid_guests():
     price = {"amount_minor": 900, "currency": "EUR"}
     paid = {"key": "paid", "pools": ["room"], "price": price}

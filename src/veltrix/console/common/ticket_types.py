@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 
 from veltrix.console.common.forms import slugify
 from veltrix.domain.seats.hall import DEFAULT_POOL, parse_hall
+from veltrix.formatting.venues import ONLINE_POOL, takes_online_seat
 from veltrix.schemas.access_codes import AccessCodeOut, CodeBatchOut
 from veltrix.schemas.events import CategoryOut, EventOut
 
@@ -27,8 +28,6 @@ _shared_by_steps: Final = attrgetter(
 )
 """Gets the attributes that must be equal in all price steps of one ticket type."""
 Code = AccessCodeOut | CodeBatchOut
-ONLINE_POOL: Final = "online"
-"""The seats of a hybrid event's online guests."""
 
 
 class SteppedTicketType(NamedTuple):
@@ -101,7 +100,7 @@ def _group_price_steps(event: EventOut, *, extras: bool) -> list[SteppedTicketTy
     step_keys = {step.key for step in previous_steps.values()}
     types = []
     shared_pools = {venue_pool(event), *price_areas(event), *(day.key for day in event.days)}
-    shared_pools |= {ONLINE_POOL for category in event.categories if is_online(category.pools)}
+    shared_pools |= {ONLINE_POOL for category in event.categories if takes_online_seat(category.pools)}
     for key, last in by_key.items():
         if key not in step_keys:
             steps = _steps(last, previous_steps)
@@ -142,15 +141,10 @@ def currency_of(event: EventOut) -> str:
     return next((price for price in prices if price.amount_minor), prices[0]).currency
 
 
-def is_online(pools: list[str]) -> bool:
-    """Whether a category with these pools takes an online seat instead of a seat at the venue."""
-    return pools[:1] == [ONLINE_POOL]
-
-
 def venue_pool(event: EventOut) -> str:
     """Return the key of the pool that all admissions to the venue share; empty if there is none."""
     admissions = [category.pools for category in event.categories if category.is_for_people]
-    at_venue = [pools for pools in admissions if not is_online(pools)] or admissions
+    at_venue = [pools for pools in admissions if not takes_online_seat(pools)] or admissions
     return next((pool.key for pool in event.pools if all(pool.key in pools for pools in at_venue)), "")
 
 
@@ -176,7 +170,7 @@ def area_of(event: EventOut, ticket: SteppedTicketType) -> str:
 
 def seats_pool(event: EventOut, ticket: SteppedTicketType) -> str:
     """Return the key of the shared pool that the ticket type's seats come from, or an empty string."""
-    if is_online(ticket.last.pools):
+    if takes_online_seat(ticket.last.pools):
         return ONLINE_POOL
     return "" if not ticket.last.is_for_people else area_of(event, ticket) or venue_pool(event)
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 from typing import Any, Final
 
 from veltrix.console.common.pages import Fields
-from veltrix.console.common.ticket_types import ONLINE_POOL
 from veltrix.console.setup.event_presets import standard_text
 from veltrix.domain import limits
 from veltrix.domain.events.event import Text
 from veltrix.formatting.number_parsing import parse_count
-from veltrix.formatting.venues import Attendance, attendance_with
+from veltrix.formatting.venues import ONLINE_POOL, Attendance, attendance_with
 
 ONLINE: Final = "online"
 """The key of the online ticket type."""

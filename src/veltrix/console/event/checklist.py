@@ -24,11 +24,12 @@ from veltrix.console.common.origins import with_origin
 from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
-from veltrix.console.common.ticket_types import is_online, ticket_types
+from veltrix.console.common.ticket_types import ticket_types
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.events.beacon_status import BeaconStatus
 from veltrix.formatting.markdown import markdown_to_html
+from veltrix.formatting.venues import takes_online_seat
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.accounts import MailState
@@ -167,7 +168,7 @@ class _StepBuilder:
         if not (methods := self._sentences.payment_methods()):
             return self._step("methods", self._sentences.say("not_set"), href, "to_do", "choose")
         sells_online_seats = any(
-            each.may_cost and is_online(each.last.pools) for each in ticket_types(self._event)
+            each.may_cost and takes_online_seat(each.last.pools) for each in ticket_types(self._event)
         )
         if sells_online_seats and payment and not (payment.online or payment.transfer):
             return self._step("methods", self._words["no_door_online"], href, "warning")

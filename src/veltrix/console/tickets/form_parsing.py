@@ -23,10 +23,8 @@ import msgspec
 from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.text_edits import edited_text
 from veltrix.console.common.ticket_types import (
-    ONLINE_POOL,
     SteppedTicketType,
     currency_of,
-    is_online,
     is_over,
     price_areas,
     step_pool,
@@ -38,6 +36,7 @@ from veltrix.console.tickets.form_fields import HIDDEN
 from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.tax_parts import parse_tax_parts, scale_tax_parts
 from veltrix.formatting.number_parsing import ParseFailure
+from veltrix.formatting.venues import ONLINE_POOL, takes_online_seat
 from veltrix.schemas.events import CategoryOut, EventOut
 
 TicketTypeBody = dict[str, Any]
@@ -152,7 +151,7 @@ class TicketTypesParser:
         for step in self.categories:
             valid_days = step.get("days") or None
             is_changed = form.text("seats_day") or stored_days.get(step["key"], ()) != valid_days
-            is_at_venue = isinstance(step["pools"], list) and not is_online(step["pools"])
+            is_at_venue = isinstance(step["pools"], list) and not takes_online_seat(step["pools"])
             if is_changed and is_for_people(step) and is_at_venue:
                 others = [pool for pool in step["pools"] if pool not in days]
                 step["pools"] = others + [day for day in valid_days or days if day in self.pools]
@@ -241,7 +240,7 @@ class TicketTypesParser:
     def _seats_pool(self, type_key: str) -> str:
         """Return the pool from which a ticket type without a price area takes its seats."""
         stored_type = self._stored_types.get(type_key)
-        return ONLINE_POOL if stored_type and is_online(stored_type.last.pools) else self._venue_pool
+        return ONLINE_POOL if stored_type and takes_online_seat(stored_type.last.pools) else self._venue_pool
 
     def _resize(self, pool: str, row: Row, name: str) -> None:
         """Set a pool's capacity from the field `name`, which counts tickets rather than seats.

@@ -26,7 +26,6 @@ from veltrix.console.common.ticket_types import (
     code_protected_keys,
     codes_of,
     currency_of,
-    is_online,
     is_over,
     key_of,
     seat_limit,
@@ -43,6 +42,7 @@ from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.formatting.refund_terms import discount_text
+from veltrix.formatting.venues import takes_online_seat
 from veltrix.kit.parts import Badge
 from veltrix.ports.access import Scope
 from veltrix.schemas.access_codes import AccessCodeOut
@@ -233,7 +233,7 @@ class TicketsView:
 
     def pools(self, fields: Fields) -> dict[str, str]:
         """The labels of the shared capacities, by the prefix of their fields."""
-        has_online_seats = any(is_online(ticket_type.last.pools) for ticket_type in self._types)
+        has_online_seats = any(takes_online_seat(ticket_type.last.pools) for ticket_type in self._types)
         labels = {}
         for row in Row(fields, {}).rows("p"):
             pool = row.text("key")

@@ -272,7 +272,7 @@ class PreparedTemplate:
         self._can_unsubscribe = bool(variant.kind.spec.category)
         self._lines = TicketLines(  # only the contact sees prices
             texts,
-            event,
+            _attended_event(event, variant),
             locale,
             self._fmt,
             sender.domain,
@@ -308,7 +308,7 @@ class PreparedTemplate:
 
     def _invite(self, variant: Variant, sender: SenderIdentity) -> Invite | DayInvites | None:
         """Prepare the calendar file for the event or its days. Time slots get theirs from `_slot_files`."""
-        event = self._event
+        event = _attended_event(self._event, variant)
         organizer = (sender.name, sender.address)
         base_url = sender.base_url
         method = self.calendar_method
@@ -451,12 +451,13 @@ class PreparedTemplate:
 
         They are empty for an invoice for several dates.
         """
-        lists_days = self._shown_spec.days and (self.layout.tickets or self.layout.method == REQUEST)
+        spec = variant.holder.as_attended(self._shown_spec)
+        lists_days = spec.days and (self.layout.tickets or self.layout.method == REQUEST)
         if lists_days:
-            event_box = days_card(self._shown_spec.with_days(self._recipient_days), self._locale, self._fmt)
+            event_box = days_card(spec.with_days(self._recipient_days), self._locale, self._fmt)
         else:
             is_cancelled = self._event.status is EventStatus.CANCELLED
-            event_box = event_card(self._shown_spec, self._locale, self._fmt, is_cancelled=is_cancelled)
+            event_box = event_card(spec, self._locale, self._fmt, is_cancelled=is_cancelled)
         fields = (*event_box._fields[1:], "venue_name", "venue_address")  # all but the title
         values = {name: "" if variant.is_multi_date_invoice else getattr(event_box, name) for name in fields}
         values["calendar"] = self._calendar_note()
@@ -691,6 +692,10 @@ def _layout(variant: Variant, custom: CustomText | None) -> Layout:
     if variant.is_donation:  # a donation admits nobody, so it has no calendar file or QR code
         layout = replace(layout, method=None, codes=False, tickets=layout.tickets or layout.codes)
     return layout
+
+
+def _attended_event(event: Event, variant: Variant) -> Event:
+    return replace(event, spec=variant.holder.as_attended(event.spec))
 
 
 def _instructions(holder: HolderDetails, kind: NoticeKind) -> tuple[Instruction, ...]:

@@ -292,8 +292,9 @@ class RegistrationRenderer:
             refund_form = None
         facts = translated.facts
         spec = translated.event.spec
-        # If tickets are for particular days or slots, show the reader's own times instead of the event's.
-        if spec.has_own_schedules and former is None:
+        # Show the reader's own days, slots and way to attend instead of the event's.
+        if former is None and (spec.has_own_schedules or values["holder"].attendance):
+            spec = values["holder"].as_attended(spec)
             schedule = party_schedule(spec, access.registration, [access.seat] if access.seat else [])
             is_cancelled = translated.event.status is EventStatus.CANCELLED
             facts = event_facts(as_scheduled(spec, schedule), fmt, is_cancelled=is_cancelled)
@@ -455,8 +456,10 @@ class RegistrationPages:
         await self._payments.poll_soon(access.cached_event.event.organizer, registration)
         if access.is_unclaimed and can_change(registration, access.cached_event.event):
             return self._pages.redirect(request, f"/r/{access.link}/change")
-        if not query.keys() & {"all", "done"} and should_show_tickets_first(access, self._clock.now_ms()):
-            return self._pages.redirect(request, f"/r/{access.link}/tickets")
+        if not query.keys() & {"all", "done"}:
+            holder = await self._pages.holder_details(request, access)
+            if should_show_tickets_first(access, holder, self._clock.now_ms()):
+                return self._pages.redirect(request, f"/r/{access.link}/tickets")
         response = await self._renderer.page(request, access, self._confirmation_message(request, access))
         if query.get("done") == "register" and access.seat is None and not registration.is_donation:
             # The event's page then asks before the same address is registered again.

@@ -88,7 +88,9 @@ class TicketDownloads:
         holder = await self._pages.holder_details(request, access)
         calendar = new_calendar("PUBLISH")
         # An event with several days or time slots can have a calendar entry for each.
-        for period_uid, period, cancelled in calendar_periods(spec, uid, tickets.schedule):
+        for period_uid, period, cancelled in calendar_periods(
+            holder.as_attended(spec), uid, tickets.schedule
+        ):
             entry = build_calendar_entry(
                 sanitize_multiline(period.title.best(language)),
                 sanitize_multiline(period.venue.best(language)) if period.venue else None,

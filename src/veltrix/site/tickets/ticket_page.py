@@ -14,6 +14,7 @@ from veltrix.domain.slots.schedule import as_scheduled
 from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.formatting.formats import local_day
 from veltrix.formatting.venues import is_joined_by_link
+from veltrix.ports.presentation import HolderDetails
 from veltrix.ports.system import Clock
 from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.announcements import HolderAnnouncements
@@ -59,7 +60,10 @@ class TicketPage:
             return pages.redirect(request, f"/r/{request.params['link']}", FULL_PAGE_QUERY)
         spec = tickets.event.spec
         language = pages.language(request)
-        facts = event_facts(as_scheduled(spec, tickets.schedule), pages.formatter(request))
+        holder = await pages.holder_details(request, tickets.access)
+        facts = event_facts(
+            as_scheduled(holder.as_attended(spec), tickets.schedule), pages.formatter(request)
+        )
         registration = tickets.access.registration
         validity_by_ticket = {
             ticket.number: scheduled_validity(spec, registration, ticket.number, pages.formatter(request))
@@ -68,7 +72,6 @@ class TicketPage:
         awaits_check_in = is_today(tickets.event, self._clock.now_ms()) and not all(
             ticket.checked_in for ticket in tickets.ticket_views
         )
-        holder = await pages.holder_details(request, tickets.access)
         return pages.page(
             request,
             "tickets.html",
@@ -124,13 +127,13 @@ class TicketPage:
         return response
 
 
-def should_show_tickets_first(access: RegistrationAccess, now_ms: int) -> bool:
+def should_show_tickets_first(access: RegistrationAccess, holder: HolderDetails, now_ms: int) -> bool:
     """Whether the link should open the tickets now, instead of the registration's page."""
     event = access.cached_event.event
     if access.registration.status is not RegistrationStatus.CONFIRMED:
         return False
-    if pass_terms_of(event.spec, access.registration) or is_joined_by_link(event.spec):  # nothing is scanned
-        return False
+    if pass_terms_of(event.spec, access.registration) or is_joined_by_link(holder.as_attended(event.spec)):
+        return False  # nothing is scanned
     return event.status in (EventStatus.OPEN, EventStatus.CLOSED) and is_today(event, now_ms)
 
 

@@ -83,5 +83,6 @@ async def test_a_hybrid_meetup_from_the_first_form_to_its_mails(tab, platform):
         await check_page(tab)
         await tab.leave("document.querySelector('.row-link').click()")
         assert secrets_in(await tab.run("document.body.innerHTML")) == secrets
-        assert await tab.run(f"document.images.length === 2 && {IMAGES_LOADED}")
+        images = 2 if ticket == "room" else 1  # the cover, and a QR code for the door
+        assert await tab.run(f"document.images.length === {images} && {IMAGES_LOADED}")
         assert await tab.off_screen() == []
