@@ -33,7 +33,7 @@ from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.recurrence import Recurrence
-from veltrix.series.passes.records import PassSaleStore
+from veltrix.series.pass_records import PassSaleStore
 from veltrix.series.slugs import SeriesSlugs
 from veltrix.web.problems import Problem
 

@@ -15,7 +15,14 @@ from tests.support.series import bookings
 from tests.support.series.changes import series_mails
 from tests.support.series.passes import post_as_holder
 from tests.support.series.priced_dates import TIMES
-from tests.support.series.priced_series import PRICED, accepted, as_staff, paid_order, priced_series
+from tests.support.series.priced_series import (
+    PRICED,
+    accepted,
+    as_staff,
+    paid_order,
+    priced_series,
+    ticket_type,
+)
 from tests.support.series.series import (
     add_date,
     create_weekly_series,
@@ -223,6 +230,16 @@ async def test_a_corrected_time_zone_moves_the_deadlines_of_all_dates():
             event = await date.call("GET")
             times = event["starts_at"][11:16], event["windows"][0]["closes_at"][11:16]
             assert (event["time_zone"], *times) == ("UTC", "19:00", "17:00")
+
+
+async def test_a_donor_can_open_the_order_of_a_cancelled_date():
+    async with running_platform() as platform:
+        categories = [ticket_type("std", 4000), ticket_type("gift", 500, pools=(), admits=0)]
+        _, (first, *_) = await priced_series(platform, categories=categories)
+        link = await paid_order(platform, first, "Ada", 1, "gift")
+        await EventClient(platform, first).call("POST", "/cancel")
+        accepted(await platform.public.get(f"/v1/registrations/{link}/other-dates"))
+        assert "cancelled" in await fetch_page_text(platform, f"/r/{link}")
 
 
 async def taxed_series(platform):

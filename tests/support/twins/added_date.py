@@ -63,6 +63,8 @@ class AddedBeforeBreak(Installation):
         await player.settle()
         await player.request_ok("PATCH", series, added)
         await player.settle()
+        self.skip(timedelta(days=1))  # for the mail about the new date's tasks
+        await player.settle()
         self.outputs.clear()  # until now, only one installation had the date
         await self._begin_term(player, (await player.read(f"{series}/dates"))["items"][-1]["event"])
 
@@ -97,7 +99,11 @@ class AddedAfterBreak(AddedBeforeBreak):
 
 
 def without_versions(text: str) -> str:
-    """Mask the versions, log positions and times of change in pages and calendar files."""
+    """Mask the versions, log positions and times of change in pages and calendar files.
+
+    The added date's id also has a time, and the codes of its tickets follow from that id.
+    """
+    text = re.sub(r"\bT1[A-Z2-7]{3}( [A-Z2-7]{5}){4}|^<path stroke=#000 d=.*", "TICKET CODE", text)
     text = re.sub(r"(&v=|\\u0026v=|\bversion=|name=version value=|data-counted=)\d+", r"\1…", text)
     return re.sub(r"(data-shows=|^DTSTAMP:|^LAST-MODIFIED:)\S+", r"\1…", text)
 

@@ -141,7 +141,7 @@ class VisitStore:
         Before version 12 of the business rules, a ticket lost that reference when it was transferred.
         """
         # A ticket that a pass pays for has no price of its own.
-        if ticket.tickets(with_ended=True)[0].price_minor:
+        if ticket.is_donation or ticket.tickets(with_ended=True)[0].price_minor:
             return False
         while (
             ticket.account

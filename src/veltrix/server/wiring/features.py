@@ -256,16 +256,7 @@ class SeriesParts:
     ) -> None:
         store = base.stores.series
         runner = jobs.runner
-        self.pass_sync = PassSaleSync(
-            base.ports.queries,
-            base.ports.clock,
-            base.event_cache,
-            base.stores.brandings,
-            runner,
-            store,
-            jobs.requests,
-            base.system_commands,
-        )
+        self.pass_sync = _pass_sync(base, jobs)
         self.follower = DateFollower(base.stores.reactions, store, self.pass_sync)
         self.generator = OccurrenceGenerator(
             base.ports,
@@ -733,6 +724,19 @@ def _answer_retention(base: Foundation, jobs: JobParts, invitations: InvitationP
         base.key_rotation,
         jobs.files.delete_for_event,
         invitations.removal.delete_last_block,
+    )
+
+
+def _pass_sync(base: Foundation, jobs: JobParts) -> PassSaleSync:
+    return PassSaleSync(
+        base.ports.queries,
+        base.ports.clock,
+        base.event_cache,
+        base.stores.brandings,
+        jobs.runner,
+        base.stores.series,
+        jobs.requests,
+        base.system_commands,
     )
 
 

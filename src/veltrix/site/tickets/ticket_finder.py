@@ -30,7 +30,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.registrations.order_rows.reader import OrderRows
 from veltrix.schemas.personal_data import decrypt_payloads
-from veltrix.series.passes.records import PassSaleStore
+from veltrix.series.pass_records import PassSaleStore
 from veltrix.site.common.transferred_tickets import OrderPart, TransferredTickets, current_events
 from veltrix.web.links import Links
 
