@@ -132,12 +132,20 @@ def extended_pass(spec: EventSpec, registration: Registration, at_ms: int) -> Pa
     return replace(state, until_ms=until_ms) if until_ms > valid_until_ms(spec, registration) else state
 
 
-def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]:
+def service_time(spec: EventSpec, registration: Registration, *, from_joining: bool) -> tuple[str, str]:
     """The period of service for an invoice, in local time: the event, a late joiner's days, or the validity
-    of a pass."""
+    of a pass. Without `from_joining`, as under earlier rules, the days on the waitlist count too."""
     if not pass_terms_of(spec, registration):
-        # With prorated prices, the buyer pays only for the days that remained at the purchase.
-        remaining_days = spec.coming_days(bought_ms(registration)) if spec.prorated else ()
+        # With prorated prices, the buyer pays only for the days that remained.
+        ordered_ms, tickets = bought_ms(registration), registration.tickets(with_ended=True)
+        joined_ms = min(
+            (
+                ticket.late_join.at_ms if from_joining and ticket.late_join else ordered_ms
+                for ticket in tickets
+            ),
+            default=ordered_ms,
+        )
+        remaining_days = spec.coming_days(joined_ms) if spec.prorated else ()
         return (remaining_days[0] if remaining_days else spec).starts_local, spec.ends_local
     first_and_last_ms = (_pass_purchase_ms(registration), valid_until_ms(spec, registration) - 1)
     first, last = (_local_date(at_ms, spec.time_zone).isoformat() for at_ms in first_and_last_ms)

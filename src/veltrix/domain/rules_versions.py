@@ -226,6 +226,7 @@ class Fix(Enum):
     OCCURRENCE_SPANS_SLOTS = 14, "dates of a series that start with their first slot"
     UNKNOWN_TIMES = 15, "postponed events whose old date counts for nothing, and courses that pause"
     TICKET_REFUND_RIGHTS = 15, "the published refund terms for tickets that are granted after a move"
+    SERVICE_FROM_JOINING = 15, "invoices whose period begins when a waiting buyer joins a course"
     OFFER_ENDS_AT_START = 15, "automatic refund offers that end at the event's new start"
     DONATION_IS_NO_FEE = 15, "kept donations that stay donations"
     DONOR_FREES_INVITATION = 15, "invitations that are free again once only a donation is left"

@@ -60,16 +60,15 @@ from veltrix.texts import LANGUAGES
 
 _SAMPLE_PREFIX: Final = "PRACTICE-"
 _DATE_CHARS: Final = len("2031-03-18")
+_FIXES: Final = (Fix.INVOICES_NAME_SLOTS, Fix.UNKNOWN_TIMES, Fix.SERVICE_FROM_JOINING)
+"""The corrections of the rules that change an invoice's content."""
 
 
 class Bill:
     """The current charges and the issued documents of one order."""
 
-    def __init__(
-        self, order: str, parts: OrderParts, *, has_journal: bool, names_slots: bool, marks_undated: bool
-    ) -> None:
-        self._marks_undated = marks_undated
-        self._names_slots = names_slots
+    def __init__(self, order: str, parts: OrderParts, *, has_journal: bool, fixes: list[Fix]) -> None:
+        self._fixes = fixes
         self.order = order
         self.parts = parts
         self.all_parts = [parts.billing, *parts.others]
@@ -196,7 +195,7 @@ class Bill:
         billing_charges, others = self._compute_charges(
             invoice_request.language, by_old_rules=not self.has_journal
         )
-        starts, ends = service_time(spec, registration)
+        starts, ends = self._service_time()
         return Invoice(
             number=0,  # the invoice number that marks a sample
             prefix=_SAMPLE_PREFIX,
@@ -213,9 +212,13 @@ class Bill:
             undated=not spec.has_date() or UNSET,
         )
 
+    def _service_time(self) -> tuple[str, str]:
+        from_joining = Fix.SERVICE_FROM_JOINING in self._fixes
+        return service_time(self.cached_event.event.spec, self.registration, from_joining=from_joining)
+
     def has_current_service_dates(self) -> bool:
         """Whether the open invoices still have the right service dates. The event may have been moved."""
-        starts, ends = service_time(self.cached_event.event.spec, self.registration)
+        starts, ends = self._service_time()
         # A line's `seats` are ticket numbers. A line for another occurrence has its own `day`; the other
         # lines use the invoice's dates. Cancellation fees (`kept`) are ignored.
         day_by_ticket = {
@@ -330,7 +333,7 @@ class Bill:
                     part.registration,
                     language,
                     as_sample=as_sample,
-                    names_slots=self._names_slots,
+                    names_slots=Fix.INVOICES_NAME_SLOTS in self._fixes,
                 )
                 for part in self.all_parts
             )
@@ -348,7 +351,7 @@ class Bill:
             line,
             seats=tuple(part.numbers[number] for number in line.seats),
             day=UNSET if event.id == self.cached_event.event.id else event.spec.planned_start[:_DATE_CHARS],
-            undated=(self._marks_undated and not event.spec.has_date()) or UNSET,
+            undated=(Fix.UNKNOWN_TIMES in self._fixes and not event.spec.has_date()) or UNSET,
             event=event.id if self.has_journal else UNSET,
         )
 
@@ -379,8 +382,7 @@ class Bills:
             order,
             parts,
             has_journal=await self._gateway.has_journal(partition),
-            names_slots=await self._gateway.has_rules(partition, Fix.INVOICES_NAME_SLOTS.since),
-            marks_undated=await self._gateway.has_rules(partition, Fix.UNKNOWN_TIMES.since),
+            fixes=[fix for fix in _FIXES if await self._gateway.has_rules(partition, fix.since)],
         )
 
     async def is_invoiced_elsewhere(self, registration: Registration) -> bool:

@@ -153,12 +153,14 @@ class Message(msgspec.Struct):
         return self.body.send and shifted_send(self.body.send, shift, event.spec.time_zone)
 
     def due_ms(self, event: Event) -> int | None:
-        """Return when the message is due; None if it is not scheduled, or awaits the event's new date."""
+        """Return when the message is due; None if it is not scheduled, or depends on an abandoned date."""
         send = self.send_for(event)
         if send is None or self.status is not MessageStatus.SCHEDULED:
             return None
         knows_of_postponement = send.when is When.AT and self.changed_ms > event.moves.rescheduled_ms
-        if event.spec.postponed_ms and send.when is not When.NOW and not knows_of_postponement:
+        if not (
+            event.spec.has_date() or send.when is When.NOW or knows_of_postponement or self.after_cancellation
+        ):
             return None
         return message_due_ms(send, event)
 

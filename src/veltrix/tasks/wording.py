@@ -30,7 +30,8 @@ def public_task(task: Task, view: EventView | None, fmt: Formatter, base_url: st
     subject = ""
     if event and task.event:
         # The task about a postponement says so in its text.
-        subject = event_label(event.spec.as_planned() if task.kind is TaskKind.POSTPONED else event.spec, fmt)
+        spec = event.spec.remainder().as_planned() if task.kind is TaskKind.POSTPONED else event.spec
+        subject = event_label(spec, fmt)
     # Mention the deadline (0 means none). If it is just the event's start, mention it only when it is near.
     if event and (task.is_near_deadline(fmt.now_ms) or task.deadline_ms not in (0, event.spec.starts_ms())):
         subject += f" · {fmt.deadline(task.deadline_ms, event.spec.time_zone, 'by')}"

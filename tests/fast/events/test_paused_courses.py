@@ -4,6 +4,8 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
+from tests.support.invoices.business import SELLER
+from tests.support.invoices.lost_addresses import COMPANY
 from tests.support.invoices.lost_vat import LOSING_RULES, update
 from tests.support.platform import running_platform
 from tests.support.rescheduling import (
@@ -15,6 +17,7 @@ from tests.support.rescheduling import (
     open_event_client,
     settle,
 )
+from veltrix.domain.limits import NEWEST_RULES
 
 COURSE = PRICED_EVENT | {
     "days": {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=WEEKLY;COUNT=4"},
@@ -180,3 +183,34 @@ async def test_postponement_from_before_the_update_counts(postponed_on, was_canc
         await update(platform)
         await event.call("POST", "/cancel")
         assert (await event.call("GET", "/cancellation-impact"))["from_day"] == from_day
+
+
+async def test_order_and_task_show_the_pause_right_after_an_evening():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, COURSE)
+        order = await event.buy()
+        await move_clock_to_utc("2031-10-11T20:05")
+        await event.call("POST", "/postpone", held_days=HELD, full_refund=False)
+        await settle()
+        page = " ".join((await platform.public.get(f"/r/{order['link']}")).text.split())
+        tasks = (await platform.organizer.get("/v1/tasks")).json()["tasks"]
+        (subject,) = (task["subject"] for task in tasks if task["kind"] == "postponed")
+        assert subject.split()[-2:] == ["18", "October"]
+        assert "Sat 11 Oct, 19:00" not in page
+
+
+@pytest.mark.parametrize(("rules", "first_day"), [(NEWEST_RULES, "2031-10-18"), (LOSING_RULES, "2031-10-04")])
+async def test_invoice_of_a_buyer_who_waited_begins_with_the_first_charged_day(rules, first_day):
+    async with running_platform(rules_version=rules) as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        scarce = {"pools": [{"key": "main", "capacity": 1}], "waitlist": {"size": 5}}
+        event = await open_event_client(platform, COURSE | scarce, prorated=True)
+        await event.order("Bob")
+        await move_clock_to_utc("2031-10-03T09:00")
+        order = await event.order(invoice=COMPANY)
+        await move_clock_to_utc("2031-10-13T09:00")
+        await event.call("PATCH", pools=[{"key": "main", "capacity": 2}])
+        await settle()
+        (invoice,) = (await platform.ledger.registration(order["id"])).invoices
+        assert (await event.read(order))["payment"]["due_minor"] == 1000
+        assert invoice.starts.startswith(first_day)

@@ -9,6 +9,7 @@ from tests.support.rescheduling import (
     TRANSFER,
     EventClient,
     event_with_mail,
+    mail_text,
     mails_after,
     move_clock_to_utc,
     open_event_client,
@@ -198,3 +199,26 @@ async def test_console_marks_the_old_date_after_a_cancellation():
         await event.call("POST", "/cancel")
         assert "October 2031 (postponed), 19:00" in await browser.open(f"{event.console}/settings")
         assert "2031 (postponed)" in await browser.open(f"{other.console}/messages/new")
+
+
+async def test_cancellation_gives_a_waiting_message_no_time():
+    async with running_platform() as platform:
+        event = await open_event_client(platform)
+        await schedule_message(event, "Packing list", when="before_start", hours=48)
+        await event.call("POST", "/postpone", notify=True)
+        await move_clock_to_utc("2031-11-01T09:00")
+        await event.call("POST", "/cancel")
+        assert (await event.call("GET", "/messages"))["items"][0]["sends_at"] is None
+        await move_clock_to_utc("2031-11-01T10:00")
+        assert (await event.call("GET", "/messages"))["items"][0]["reason"] == "cancelled"
+
+
+async def test_expired_buyer_is_not_asked_to_order_while_the_event_has_no_date():
+    async with event_with_mail(**PRICED_EVENT | {"payment": {"transfer": TRANSFER}}) as harness:
+        event = EventClient(harness.platform, harness.event)
+        await event.order()
+        await event.call("POST", "/postpone", notify=True)
+        await settle()
+        await move_clock_to_utc("2031-09-01T09:00")
+        (mail,) = (text for text in map(mail_text, harness.mailbox.sent.values()) if "has expired" in text)
+        assert "order again" not in mail

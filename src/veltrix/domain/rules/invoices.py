@@ -286,8 +286,9 @@ def _add_invoice(
     charged = charged.without(other_tickets)
     other_charges = draft.other_charges.without(other_tickets)
     undated = (not spec.has_date() and draft.rules >= Fix.UNKNOWN_TIMES.since) or UNSET
+    period = service_time(spec, after, from_joining=draft.rules >= Fix.SERVICE_FROM_JOINING.since)
     lines, starts, ends = _with_service_days(
-        charged.lines, other_charges.lines, service_time(spec, after), earlier_documents, undated
+        charged.lines, other_charges.lines, period, earlier_documents, undated
     )
     if not lines or len(earlier_documents) >= limits.INVOICES_MAX:
         return
