@@ -83,16 +83,16 @@ class NotificationState(msgspec.Struct):
         if not has_all_totals or (self.summary_ms and now_ms < _next_morning_ms(self.summary_ms, zone)):
             return []
         sales = []
-        self.sold = {event: totals for event, totals in self.sold.items() if event in listing.snapshots}
+        earlier, self.sold = self.sold, {}
         for event, snapshot in listing.snapshots.items():
-            tickets_before, paid_before = before = self.sold.get(event, (0, 0))
             view = listing.views[event]
-            tickets, paid_minor = after = occupancy(view)[0] - snapshot.test_tickets, snapshot.paid_minor
-            if after != before:
-                self.sold[event] = after
-                # Report nothing on the first call, or for an event that had ended by the last summary.
-                if 0 < self.summary_ms < view.event.spec.effective_end_ms():
-                    sales.append(Sale(event, tickets - tickets_before, paid_minor - paid_before))
+            after = self.sold[event] = occupancy(view)[0] - snapshot.test_tickets, snapshot.paid_minor
+            # The totals of an ended event are forgotten. If it resumes, its former sales are no news.
+            has_moved = view.event.created_ms < self.summary_ms < view.event.moves.rescheduled_ms
+            before = earlier.get(event, after if has_moved else (0, 0))
+            # Report nothing on the first call, or for an event that had ended by the last summary.
+            if after != before and 0 < self.summary_ms < view.event.spec.effective_end_ms():
+                sales.append(Sale(event, after[0] - before[0], after[1] - before[1]))
         self.summary_ms = now_ms
         return sorted(
             sales, key=lambda sale: (-sale.tickets, listing.views[sale.event].event.spec.planned_start_ms())

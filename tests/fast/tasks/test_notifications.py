@@ -15,6 +15,9 @@ import pytest
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import restorable_shop
 from tests.support.payments.shop import buy_in_test_mode
+from tests.support.rescheduling import open_event_client
+from tests.support.series.passes import OFFER, buy_pass
+from tests.support.series.series import add_date, create_weekly_series
 from tests.support.tasks.causes import exhaust_sending_limit, register, starting_in
 from tests.support.tasks.organization import (
     advance_to_task_review,
@@ -138,6 +141,25 @@ async def test_sales_are_summarized_once_a_day():
         await shop.settle()
         await advance_to_task_review(DAY_MINUTES)
         assert (await subjects(shop))[1:] == ["Daily summary: 1 ticket fewer"]
+
+
+@in_simulated_time
+async def test_passes_from_before_a_break_are_not_summarized_again():
+    async with running_organization() as shop:
+        platform = shop.platform
+        event = await open_event_client(platform, **starting_in(shop, days=5))
+        series = await create_weekly_series(platform, event=event.id, rule="FREQ=WEEKLY;COUNT=1")
+        sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
+        await advance_to_task_review()
+        await buy_pass(platform, sale)
+        for days in 1, 60, 1, 1:
+            await advance_to_task_review(days * DAY_MINUTES)
+        await add_date(platform, series, starting_in(shop, days=30)["starts_at"])
+        await advance_to_task_review(DAY_MINUTES)
+        await buy_pass(platform, sale, "Bo")
+        await advance_to_task_review(DAY_MINUTES)
+        summaries = [subject for subject in await subjects(shop) if "summary" in subject]
+        assert summaries == ["Daily summary: 1 more ticket"] * 2
 
 
 @in_simulated_time

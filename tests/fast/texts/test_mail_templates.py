@@ -238,6 +238,8 @@ DIRECT_MAIL_EXAMPLES = [
     ),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(transferred=True)], refunded=False),
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED, CHANGED._replace(paid_by_other=True)]),
+    update_mails.SeriesChangedMail("en", TITLE, [CHANGED._replace(used_tickets="stay_used")]),
+    update_mails.SeriesChangedMail("en", TITLE, [CHANGED._replace(used_tickets="valid_again")]),
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED], has_new_join_url=True),
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED], change=ChangeText(TITLE, DAY, TITLE)),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(paid_elsewhere=True)], refunded=False),

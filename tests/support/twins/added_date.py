@@ -63,8 +63,9 @@ class AddedBeforeBreak(Installation):
         await player.settle()
         await player.request_ok("PATCH", series, added)
         await player.settle()
-        self.skip(timedelta(days=1))  # for the mail about the new date's tasks
-        await player.settle()
+        self.skip(timedelta(days=1))
+        await player.settle()  # ends with a review of the new date's tasks
+        await player.settle()  # delivers that review's mails
         self.outputs.clear()  # until now, only one installation had the date
         await self._begin_term(player, (await player.read(f"{series}/dates"))["items"][-1]["event"])
 
