@@ -13,7 +13,7 @@ from decimal import Decimal
 
 from tests.support.money_stories.laws import Law, Violation
 from tests.support.money_stories.player import Player
-from tests.support.money_stories.snapshot import Json, pot_balance
+from tests.support.money_stories.snapshot import Json, Registration, pot_balance
 from tests.support.money_stories.steps import Chooser, skip_unless
 from tests.support.money_stories.world import Person, euros
 
@@ -47,6 +47,16 @@ async def _observe_released_amount(player: Player, *payers: Person) -> int:
     return before - _retained(player, *payers)
 
 
+def _promoted_price(before: Registration, after: Registration) -> int:
+    """Return the price of waiting extras that took the freed places. The order's refund pays for them."""
+    waiting = {item["number"] for item in before.data["seats"] if item["status"] == "waiting"}
+    return sum(
+        item["price"]["amount_minor"]
+        for item in after.data["seats"]
+        if item["number"] in waiting and item["status"] in ("active", "held")
+    )
+
+
 async def return_ticket(player: Player, choose: Chooser):
     """Cancel one ticket, either as its holder after reading the dialog or as the organizer."""
     # The organizer acts in one of four cases.
@@ -74,7 +84,8 @@ async def return_ticket(player: Player, choose: Chooser):
     after = player.snapshot.registration(before.id)
     prices = {seat["number"]: seat["price"] for seat in before.tickets}
     if option_html:
-        violations += compare("a return", amount_in(option_html, r"You get €([\d.]+) back"), released)
+        shown = amount_in(option_html, r"You get €([\d.]+) back")
+        violations += compare("a return", max(0, shown - _promoted_price(before, after)), released)
     elif any(seat["price"] != prices[seat["number"]] for seat in after.tickets):
         violations.append(Violation(Law.RETURNS, "the organizer's cancellation reprices", ""))
     if after.amount("total") > before.amount("total") or after.payable > before.payable:
