@@ -229,12 +229,19 @@ async def _confirmation(
         fields,
         confirmation_name,
         recipient_count,
-        who=contact.name,
+        who=(action in ("return", "return_all") and _givers(order)) or contact.name,
         money=money,
         choice=choice,
         note=note,
         tickets=tickets,
     )
+
+
+def _givers(order: Order) -> str:
+    """Name the previous holders who get the refund, if the present holder has paid nothing."""
+    payments = (order.payment and order.payment.money) or []
+    names = [payment.paid_by.name or "" for payment in payments if payment.of_giver and payment.paid_by]
+    return ", ".join(dict.fromkeys(names)) if len(names) == len(payments) else ""
 
 
 async def _is_removal_published(order: Order, queries: Queries) -> bool:

@@ -137,11 +137,13 @@ async def settings_of(visitor: Visitor, whole_series: WholeSeries, pass_sale: Ca
     settings = [
         Setting(words["repeats"], whole_series.describe(visitor.language), f"{whole_series.path}/calendar")
     ]
+    options_path = f"{whole_series.path}/options"
+    offers = ", ".join(_pass_offers(visitor, whole_series, pass_sale))
+    passes = Setting(words["passes"], offers or words["no_passes"], f"{options_path}/passes")
     # `model` is the occurrence whose time and prices stand for the series. It is None if no occurrence can
     # still be edited.
     if whole_series.model is None:
-        return settings
-    options_path = f"{whole_series.path}/options"
+        return [*settings, passes] if pass_sale.event else settings
     # An event's pages edit the whole series when they are given the series' id.
     event_pages_path = f"/console/events/{series.id}"
     hours = fmt.hours(whole_series.model.starts_at, whole_series.model.ends_at, series.time_zone)
@@ -151,6 +153,7 @@ async def settings_of(visitor: Visitor, whole_series: WholeSeries, pass_sale: Ca
         Setting(
             words["price"], await _prices(visitor, whole_series), f"{event_pages_path}/tickets", dialog=False
         ),
+        *([passes] if pass_sale.event or not series.only_together else []),  # a course gets no new passes
         Setting(words["booking"], _describe_booking_rules(visitor, series), f"{options_path}/booking"),
         Setting(
             words["warning"],
@@ -158,11 +161,6 @@ async def settings_of(visitor: Visitor, whole_series: WholeSeries, pass_sale: Ca
             f"{options_path}/warning",
         ),
     ]
-    # Passes are sold through an event of their own. A course has no passes, so it gets this row only if that
-    # event already exists. Index 3 is just below the price.
-    if pass_sale.event or not series.only_together:
-        offers = ", ".join(_pass_offers(visitor, whole_series, pass_sale))
-        settings.insert(3, Setting(words["passes"], offers or words["no_passes"], f"{options_path}/passes"))
     return settings
 
 

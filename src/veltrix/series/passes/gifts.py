@@ -1,6 +1,6 @@
-"""Lets the buyer of a gift voucher withdraw from the purchase after giving the voucher away.
+"""Lets the buyer of a pass withdraw from the purchase after giving the pass away.
 
-The voucher is then another person's registration, which the giver may neither read nor change. So the system
+The pass is then another person's registration, which the giver may neither read nor change. So the system
 submits the command, and the giver learns only whether it was accepted.
 """
 
@@ -46,7 +46,7 @@ class Gifts:
                 raise Problem(decided.decision.refusal)
 
     async def _given(self, access: RegistrationAccess) -> list[Registration]:
-        """Return the active vouchers that others hold, and that are charged to the caller's order."""
+        """Return the active passes that others hold, and that are charged to the caller's order."""
         spec, own = access.cached_event.event.spec, access.registration
         is_buyer = access.seat is None and (access.former_holder or access.holder in (None, own.holder))
         if not (
@@ -65,8 +65,7 @@ class Gifts:
         return [
             gift
             for gift in found
-            if gift.status in ACTIVE and order_of(gift) != access.order
-            if {terms.visits for terms in pass_terms_of(spec, gift)} == {1}
+            if gift.status in ACTIVE and order_of(gift) != access.order and pass_terms_of(spec, gift)
             if gift.account and {charge.order for charge in gift.account.charges} == {access.order}
         ]
 

@@ -260,8 +260,8 @@ class PassOperations:
         "Withdraw from the purchase of a pass",
         PUBLIC,
         "Possible for 14 days after the purchase. The price is refunded, less past visits. Tickets for "
-        "later dates are cancelled, even if they were transferred. So is a gift voucher that the buyer has "
-        "given away, unless its visit is booked.",
+        "later dates are cancelled, even if they were transferred. So is a pass that the buyer has "
+        "given away, unless a visit is booked.",
         scope=Scope.WRITE,
         open_to=Audience.CONTACT,
         idempotency=Idempotency.COMMAND,

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.clock import wall_clock
+from tests.support.console.browsing import running_console
 from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import new_idempotency_key, notices_of, order_body, running_platform
 from tests.support.rescheduling import EventClient, move_clock_to_utc, settle
@@ -160,6 +161,15 @@ async def test_the_passes_of_a_sale_that_was_replaced_count_again_after_the_upda
         await update()
         totals = await passes_of(platform, series)
         assert (totals["sold"], totals["left"]) == (1, 3)
+
+
+async def test_the_console_shows_the_passes_during_the_break():
+    async with running_console() as (platform, _, sign_in):
+        series, sale = await create_pass_sale(platform)
+        await take_break(platform, sale)
+        member, dialog = await sign_in(), f"/console/series/{series}/options/passes"
+        assert dialog in await member.open(f"/console/series/{series}")
+        assert f"/console/events/{sale}/people" in await member.open(dialog)
 
 
 async def test_a_voucher_can_be_found_and_given_away_during_the_break():

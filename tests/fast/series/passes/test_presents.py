@@ -10,7 +10,7 @@ from tests.support.platform import new_idempotency_key, order_body, running_plat
 from tests.support.rescheduling import event_with_mail, mail_text, mails_after, settle
 from tests.support.series.date_changes import fetch_registration
 from tests.support.series.passes import AT_DOOR, OFFER, book, buy_pass, create_pass_sale, post_as_holder
-from tests.support.series.priced_series import accepted, priced_series, ticket_type
+from tests.support.series.priced_series import accepted, as_staff, priced_series, ticket_type
 from tests.support.series.series import create_weekly_series, fetch_dates
 from tests.support.site.order_page import main_text
 
@@ -172,3 +172,29 @@ async def test_a_gift_stays_with_its_holder(obstacle):
         response = await post_as_holder(platform, giver, "withdraw")
         assert ("organizer_must_change" in response.text) == (obstacle != "not the buyer")
         assert (await fetch_registration(platform, holder))["status"] == "confirmed"
+
+
+async def test_the_giver_of_several_visits_can_withdraw_too():
+    async with running_platform() as platform:
+        _, sale = await create_pass_sale(platform)
+        link = await buy_pass(platform, sale)
+        order = (await fetch_registration(platform, link))["id"]
+        accepted(await as_staff(platform, link, "transfer", contact=order_body("Bo")["contact"]))
+        page = f"/r/{platform.signer.order_link(order, 1)}"
+        assert "/withdraw" in (await platform.public.get(page)).text
+        await submit(platform, f"{page}/withdraw", **order_body("Ada")["contact"])
+        summary = accepted(await platform.organizer.get(f"/v1/events/{sale}/summary"))
+        assert summary["payments"]["refund_minor"] == 3000
+
+
+async def test_the_console_refunds_a_cancelled_gift_to_its_giver():
+    async with running_console() as (platform, _, sign_in):
+        _, sale = await create_pass_sale(platform)
+        link = await buy_pass(platform, sale)
+        order = (await fetch_registration(platform, link))["id"]
+        accepted(await as_staff(platform, link, "transfer", contact=order_body("Bo")["contact"]))
+        accepted(await platform.organizer.post(f"/v1/registrations/{order}/cancel", json={}))
+        member = await sign_in()
+        assert "visits are left" not in await member.open(f"/console/events/{sale}/people/{order}")
+        await member.send({"action": "return", "amount": "30"})
+        assert member.confirmation.startswith("Refund €30 to Ada?")
