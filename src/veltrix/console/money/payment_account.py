@@ -48,8 +48,8 @@ class PaymentAccountPages:
         traits = _providers(visitor).get(provider)
         if traits is None or not visitor.api.may(Scope.ADMIN):
             return await _page(visitor, account)
-        methods = account.methods if account and account.provider == provider else [traits.card_method]
-        checked_methods = {f"{provider}.{method}": "1" for method in methods}
+        methods = account.methods if account and account.provider == provider else []
+        checked_methods = {f"{provider}.{method}": "1" for method in methods or [traits.card_method]}
         return _dialog(
             visitor, account, {"provider": provider, "part": query.get("part", ""), **checked_methods}
         )

@@ -7,6 +7,8 @@ test key ("rk_test_…"), which issues valid tickets. A payment "notice" is a we
 
 from __future__ import annotations
 
+import re
+
 from tests.support.console.browsing import running_console
 from tests.support.platform import new_idempotency_key
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -94,6 +96,15 @@ async def test_removing_account_needs_confirmation_that_shows_no_secret():
             await owner.send({"action": "remove"}, page)
             assert owner.confirmation.startswith(question)
             assert (await platform.organizer.get("/v1/payment-account")).status_code == 409
+
+
+async def test_an_account_without_chosen_methods_has_cards_selected():
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"}
+        )
+        page = await (await sign_in()).open("/console/payment-account?provider=stripe&part=methods")
+        assert "checked" in re.search(r'<input[^>]*name="stripe.card"[^>]*>', page)[0]
 
 
 async def test_each_dialog_of_the_account_keeps_the_other_parts():
