@@ -34,6 +34,12 @@ class RemainingAccess(NamedTuple):
     remove: Callable[[], Awaitable[None]] | None = None
     """Removes a credential, which the API does not offer."""
 
+    def is_preselected(self, member_id: str, reviewer_id: str) -> bool:
+        """Select what the member may have made, except accounts and the reviewer's own ways to sign in."""
+        if isinstance(self.kind, Role) or (self.remove and self.created_by == reviewer_id):
+            return False
+        return member_id in (self.created_by, *self.sponsors)
+
     async def revoke(self, api: MemberApi) -> None:
         if self.remove:
             await self.remove()

@@ -178,6 +178,7 @@ async def _review_access(
     return visitor.page(
         "remaining_access.html",
         shown=member,
+        reviewer_id=visitor.member.id,
         is_removal=fields.get("action") == "remove",
         sent=fields,
         signed_out=[profile.name or profile.email for profile in signed_out],

@@ -263,7 +263,10 @@ async def test_the_review_lists_what_was_made_in_those_sessions():
         _, own_key = await create_key(staying, "Website")
         listed = await ask(staying, leaver, {"action": "remove"})
         assert listed.keys() >= {key, f"/v1/keys/{second['id']}", f"/v1/members/{spare['id']}"}
-        assert own_key not in listed and not any(listed.values())
+        assert own_key not in listed
+        assert {path for path in listed if listed[path]} == {key, f"/v1/keys/{second['id']}"}
+        await staying.send({path: "1" for path in listed if listed[path]})
+        assert (await platform.client().get("/v1/members", headers=bearer(secret))).status_code == 401
 
 
 @pytest.mark.parametrize("is_revoked", [True, False])
