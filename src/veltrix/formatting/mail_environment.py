@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from jinja2 import Environment, PackageLoader, StrictUndefined, pass_context
 from jinja2.runtime import Context
 
-from veltrix.formatting.markdown import markdown_to_html, markdown_to_text
+from veltrix.formatting.plain_text import plain_to_html
 from veltrix.texts import direction, texts
 
 _FORMATS: Final = ("txt", "html")
@@ -91,9 +91,8 @@ def _environment(suffix: str) -> Environment:
         keep_trailing_newline=True,
         auto_reload=False,  # they only change with the code
     )
-    environment.filters["markdown"] = markdown_to_html if suffix == "html" else markdown_to_text
     environment.globals.update(_=_translate, self_explaining=_SELF_EXPLAINING)
-    environment.filters.update(one_line=_one_line, paragraphs=_paragraphs)
+    environment.filters.update(one_line=_one_line, paragraphs=_paragraphs, as_typed=plain_to_html)
     return environment
 
 

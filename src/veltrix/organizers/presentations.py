@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, ClassVar, Final
 
 import msgspec
 from msgspec import Meta
@@ -13,6 +13,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import Event, Text
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.validation.event import check_text
+from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.formatting.venues import with_https
 from veltrix.organizers.branding import WebAddress, is_web_address
 from veltrix.organizers.images import ImageOperations
@@ -52,6 +53,8 @@ class SectionIn(msgspec.Struct, forbid_unknown_fields=True):
 
 class PresentationIn(msgspec.Struct, forbid_unknown_fields=True):
     """What an event shows besides its settings. Omitted fields are emptied."""
+
+    FIELD_SANITIZERS: ClassVar = dict.fromkeys((*TEXT_FIELDS, "category_instructions"), sanitize_multiline)
 
     sections: Annotated[list[SectionIn], Meta(max_length=limits.CARD_SECTIONS_MAX)] = []
     instructions: TextOrString | None = None

@@ -34,7 +34,7 @@ class Section(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Instruction(NamedTuple):
-    """A text in Markdown. `title` names its ticket type if the reader has several types."""
+    """A plain text. `title` names its ticket type, and is empty if the text is for all types."""
 
     title: str
     text: str
@@ -114,7 +114,7 @@ class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
         instructions = [Instruction("", self.instructions.best(*languages))] if self.instructions else []
         keys = dict.fromkeys(_listed_step(spec, key, self.category_instructions) for key in held_types)
         for ticket_type in filter(None, map(spec.ticket_type, keys)):
-            title = ticket_type.title.best(*languages) if len(keys) > 1 else ""
+            title = ticket_type.title.best(*languages)
             instructions.append(
                 Instruction(title, self.category_instructions[ticket_type.key].best(*languages))
             )

@@ -610,7 +610,10 @@ _FIELD_SANITIZERS: Final[Mapping[str, Sanitizer]] = {
     **dict.fromkeys(("answers", "hall", "metadata", "text"), sanitize_multiline),
     "email": str,  # `veltrix.formatting.email_addresses` reads addresses as they were typed
 }
-"""The sanitizer for these fields and everything inside them. Other strings are sanitized as a single line."""
+"""The sanitizer for these fields and everything inside them. Other strings are sanitized as a single line.
+
+A struct with the class variable `FIELD_SANITIZERS` replaces this table for its own fields.
+"""
 
 
 def sanitize_body(value: T, sanitizer: Sanitizer | None = None) -> T:
@@ -622,9 +625,10 @@ def sanitize_body(value: T, sanitizer: Sanitizer | None = None) -> T:
     if type(result) is str:  # not an enum
         result = result if has_encoding_error(result) else (sanitizer or sanitize_line)(result)
     elif isinstance(value, msgspec.Struct):
+        sanitizers = getattr(value, "FIELD_SANITIZERS", _FIELD_SANITIZERS)
         for name in value.__struct_fields__:
             original = getattr(value, name)
-            sanitized = sanitize_body(original, sanitizer or _FIELD_SANITIZERS.get(name))
+            sanitized = sanitize_body(original, sanitizer or sanitizers.get(name))
             if sanitized is not original:
                 msgspec.structs.force_setattr(value, name, sanitized)  # it may be frozen
     elif isinstance(value, dict):

@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from tests.support.console.forms import form_of
+from tests.support.invoices.business import text_of_pdf
 from tests.support.meetups import IN_THE_ROOM, MEETUP, ONLINE, PRESENTATION, SPEAKERS, STREAM, png, secrets_in
 from tests.support.notification.mails import parse_mail
 from tests.support.platform import new_idempotency_key, running_platform
@@ -83,11 +84,25 @@ async def test_tickets_and_mails_name_only_the_holders_way_to_attend():
         for key, order in orders.items():
             mail, ticket = mails[f"{key}@example.org"], await page(event, f"/r/{order['link']}")
             calendar = await page(event, f"/r/{order['link']}/calendar.ics")
-            for text in (mail.html, str(dict(mail.calendar)), ticket, calendar):
+            pdf = await harness.platform.public.get(f"/r/{order['link']}/tickets.pdf")
+            printed = text_of_pdf(pdf.content)
+            for text in (mail.html, str(dict(mail.calendar)), ticket, calendar, printed):
                 assert ("Boathouse" in text) is (key != "online")
             for text in (mail.html, ticket):
                 assert ("or online" in text) is (key == "both")
                 assert ("QR code" in text) is (key != "online")
+
+
+async def test_instructions_are_shown_as_typed():
+    async with meetup() as (harness, event):
+        typed = "Code: *4711*# <left>\nSee https://example.org/map"
+        await event.call("PUT", "/presentation", instructions=typed)
+        order = await event.order("Ada", [ROOM_TICKET])
+        await settle()
+        (mail,) = (parse_mail(sent.content) for sent in harness.mailbox.sent.values())
+        assert typed in "\n".join(mail.text.splitlines())
+        for html in (mail.html, await page(event, f"/r/{order['link']}")):
+            assert 'Code: *4711*# &lt;left&gt;<br>See <a href="https://example.org/map"' in html
 
 
 async def test_no_route_tells_the_public_donors_former_holders_or_unpaid_guests():

@@ -35,7 +35,6 @@ from veltrix.formatting.formats import NO_BREAK, format_percents
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import event_deadline
 from veltrix.formatting.mail_environment import mail_wording
-from veltrix.formatting.markdown import markdown_to_text
 from veltrix.formatting.qr_codes import qr_code, ticket_qr_code
 from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.formatting.slot_labels import ticket_kind_label
@@ -422,7 +421,7 @@ class TicketLines:
 
     def add_instructions(self, lines: Lines, instructions: Sequence[Instruction]) -> None:
         for title, text in instructions:
-            for line in filter(None, (title, *markdown_to_text(text).splitlines())):
+            for line in filter(None, (title, *text.splitlines())):
                 lines.add(self._texts.sentence(self._language), sentence=line)
 
     def add_invoice_links(self, lines: Lines, files: Sequence[Attachment], urls: Sequence[str]) -> None:

@@ -36,7 +36,7 @@ from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.formats import language_of, offered_languages
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import regional
-from veltrix.formatting.markdown import markdown_to_html
+from veltrix.formatting.plain_text import plain_to_html
 from veltrix.kit.page_files import Bundle, PageFiles, ScriptPart
 from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.branding import NO_BRANDING
@@ -130,7 +130,7 @@ class Pages:
         self._renderings = SharedRenderings()
         self._environment = self._files.environment
         self._environment.filters["marked"] = render_inline_code
-        self._environment.filters["markdown"] = markdown_to_html
+        self._environment.filters["as_typed"] = plain_to_html
         self._environment.filters["file_name"] = file_name
         self._environment.globals["file_max_bytes"] = limits.ANSWER_FILE_MAX_BYTES
         self._environment.globals["countries"] = country_options

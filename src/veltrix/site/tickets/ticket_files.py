@@ -23,6 +23,7 @@ from veltrix.formatting.ical import (
 )
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.formatting.schedules import list_days
+from veltrix.formatting.venues import place_or_online
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.isolation import Isolation
@@ -80,17 +81,14 @@ class TicketDownloads:
         shared.
         """
         tickets = await self._tickets.load_valid_tickets(request)
-        spec = tickets.event.spec
+        spec = tickets.holder.as_attended(tickets.event.spec)
         access = tickets.access
         language = self._pages.language(request)
         event_sequence = await latest_sequence(self._queries, access.cached_event)
         uid, sequence = entry_identity(access.registration.id, access.seat, tickets.contact, event_sequence)
-        holder = await self._pages.holder_details(request, access)
         calendar = new_calendar("PUBLISH")
         # An event with several days or time slots can have a calendar entry for each.
-        for period_uid, period, cancelled in calendar_periods(
-            holder.as_attended(spec), uid, tickets.schedule
-        ):
+        for period_uid, period, cancelled in calendar_periods(spec, uid, tickets.schedule):
             entry = build_calendar_entry(
                 sanitize_multiline(period.title.best(language)),
                 sanitize_multiline(period.venue.best(language)) if period.venue else None,
@@ -98,7 +96,7 @@ class TicketDownloads:
                 self._links.event_page(tickets.event.id),
                 cancelled=cancelled,
                 postponed=postponement_label(period, language),
-                join_url=holder.join_url,
+                join_url=tickets.holder.join_url,
             )
             entry.add("uid", period_uid)
             entry.add("sequence", sequence)
@@ -176,6 +174,8 @@ class TicketDownloads:
         page_view = event_view(tickets.event, language, self._clock.now_ms())
         registration = tickets.access.registration
         fmt = self._pages.formatter(request)
+        attended = tickets.holder.as_attended(tickets.event.spec)
+        venue = page_view.venue if attended.venue else place_or_online("", attended, language)
 
         def ticket_times(number: int) -> str:
             spec = scheduled_for(registration, tickets.event.spec, [number])
@@ -185,7 +185,7 @@ class TicketDownloads:
             "title": sanitize_multiline(page_view.title),
             "language": language,
             "organizer": sanitize_multiline(request.branding.name),
-            "venue": sanitize_multiline(page_view.venue or ""),
+            "venue": sanitize_multiline(venue or ""),
             "people": [
                 {
                     "name": sanitize_multiline(ticket.attendee or tickets.view.name),

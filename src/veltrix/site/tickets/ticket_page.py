@@ -60,7 +60,7 @@ class TicketPage:
             return pages.redirect(request, f"/r/{request.params['link']}", FULL_PAGE_QUERY)
         spec = tickets.event.spec
         language = pages.language(request)
-        holder = await pages.holder_details(request, tickets.access)
+        holder = tickets.holder
         facts = event_facts(
             as_scheduled(holder.as_attended(spec), tickets.schedule), pages.formatter(request)
         )

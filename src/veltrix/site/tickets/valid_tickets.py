@@ -9,6 +9,7 @@ from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.domain.events.event import Event
 from veltrix.domain.slots.schedule import ScheduleEntry, party_schedule
 from veltrix.encoding.encryption import Person
+from veltrix.ports.presentation import HolderDetails
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.registrations.access import RegistrationAccess
@@ -34,6 +35,7 @@ class ValidTickets(NamedTuple):
     ticket_views: list[TicketView]
     """The tickets that have a ticket code (`TicketView.ticket`)."""
     contact: Person | None
+    holder: HolderDetails
 
     @property
     def schedule(self) -> list[ScheduleEntry]:
@@ -83,4 +85,5 @@ class ValidTicketLoader:
         tickets = [ticket for ticket in view.seats if ticket.ticket]
         if not tickets:
             raise Problem("not_found")
-        return ValidTickets(access, event, view, tickets, personal_data.person)
+        holder = await pages.holder_details(request, access)
+        return ValidTickets(access, event, view, tickets, personal_data.person, holder)

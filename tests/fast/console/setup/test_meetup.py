@@ -130,7 +130,7 @@ async def test_texts_are_translated_reviewed_and_copied():
         await event.call("PUT", "/presentation", **PRESENTATION)
         path = f"{event.console}/settings/translations?into=de"
         field = re.search(r'for="(text\.\w+)">Mute yourself', await owner.open(path))[1]
-        await submit(owner, path, {field: "Bitte stumm."})
+        await submit(owner, path, {field: "Bitte\r\nstumm."})
         review = await submit(
             owner,
             f"{event.console}/settings/texts/instructions",
@@ -140,7 +140,7 @@ async def test_texts_are_translated_reviewed_and_copied():
         await owner.send(form_of(review))
         saved = await event.call("GET", "/presentation")
         assert saved["instructions"]["values"] == {"en": "Bring cake."} and saved["join_categories"] is None
-        assert saved["category_instructions"]["online"]["values"]["de"] == "Bitte stumm."
+        assert saved["category_instructions"]["online"]["values"]["de"] == "Bitte\nstumm."
 
         await submit(owner, f"{event.console}/copy", {"begins": "2031-06-01T10:00"})
         copy = EventClient(platform, owner.page.url.path.rpartition("/")[2])
