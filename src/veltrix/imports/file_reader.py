@@ -184,12 +184,13 @@ def build_read_options(
             for ticket_type in spec.categories
         },
         place_fields=place_fields(spec),
+        open_prices=[kind.key for kind in spec.categories if kind.minimum_minor is not None],
         file_fields=[f"answers.{key}" for key in spec.form.file_keys],
     )
 
 
 def place_fields(spec: EventSpec) -> list[str]:
-    """Return the import fields for reserved seats, time slots and add-ons that apply to this event."""
+    """Return the import fields for seats, time slots, add-ons and prices that apply to this event."""
     return place_columns(spec) + (["row", "section"] if spec.hall else [])
 
 

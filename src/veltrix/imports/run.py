@@ -342,7 +342,7 @@ class ImportRun:
             for key in (ticket.category, *(ticket.addons or ()))
         )
         needs_payment_or_hold = spec.holds is not None or any(
-            ticket_type and ticket_type.price_minor for ticket_type in ticket_types
+            priced and priced.price_minor for priced in (*ticket_types, *body.seats)
         )
         return (body.arrangement or row.arrangement or UNSET) if needs_payment_or_hold else UNSET
 

@@ -113,7 +113,7 @@ class Standing:
 class Sales(Standing):
     """The sales of a ticket type or day.
 
-    `returned` counts returned tickets, and `amount_minor` is the total price of those with a seat.
+    `returned` counts returned tickets, and `amount_minor` is the total of prices and kept amounts.
     """
 
     returned: int = 0

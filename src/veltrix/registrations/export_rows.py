@@ -58,10 +58,12 @@ _CellGetter = Callable[[_Row], Any]
 def place_columns(spec: EventSpec) -> list[str]:
     """Return the columns, besides the ticket type, that an import needs to restore the event's tickets.
 
-    They hold a ticket's time slot, its reserved seat (`spot`), and the ticket that an add-on belongs to.
+    They hold a ticket's time slot, its reserved seat (`spot`), the ticket that an add-on belongs to, and the
+    price if buyers can choose one.
     """
     has_addons = any(ticket_type.addon_to is not None for ticket_type in spec.categories)
-    used = {"slot": spec.slot_rows, "spot": spec.hall, "addon_to": has_addons}
+    has_open_price = any(ticket_type.minimum_minor is not None for ticket_type in spec.categories)
+    used = {"slot": spec.slot_rows, "spot": spec.hall, "addon_to": has_addons, "price_minor": has_open_price}
     return [name for name, is_used in used.items() if is_used]
 
 
@@ -70,6 +72,10 @@ def place_cell(name: str, tickets: Sequence[SeatRow | SeatOut]) -> str:
 
     For `addon_to`, the value is the position of the add-on's parent ticket in the row, counted from 1.
     """
+    if name == "price_minor":
+        return ";".join(
+            str((each.price if isinstance(each, SeatOut) else each).amount_minor) for each in tickets
+        )
     positions = {ticket.number: position for position, ticket in enumerate(tickets, 1)}
     values = (
         positions.get(ticket.addon_to or 0) if name == "addon_to" else getattr(ticket, name)

@@ -289,7 +289,7 @@ def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tu
 
 
 def _place_columns(spec: EventSpec, by: str) -> list[str]:
-    """Return the names of the columns for time slot, reserved seat and an add-on's ticket."""
+    """Return the names of the columns for time slot, reserved seat, an add-on's ticket and price."""
     columns = place_columns(spec)
     if by == "seat" and spec.slot_rows:
         columns.insert(1, "slot_starts_at")
@@ -299,7 +299,7 @@ def _place_columns(spec: EventSpec, by: str) -> list[str]:
 def _place_of(row: RegistrationOut | SeatRow, name: str) -> Any:
     """Return the cell for one of `_place_columns`. A registration's cell lists all its active tickets."""
     if isinstance(row, SeatRow):
-        return getattr(row, name)
+        return str(row.amount_minor) if name == "price_minor" else getattr(row, name)
     return place_cell(name, [ticket for ticket in row.seats if ticket.status == "active"])
 
 

@@ -47,12 +47,13 @@ _ANY: Final = ""
 """A wildcard; real keys and answers are never empty. As a question it counts everybody, as an answer
 everybody who answered the question, and as a ticket type all types."""
 _SEATED, _UNPAID, _WAITING, _CANCELLED, _AMOUNT = range(5)
-"""The indexes in a sales row: four ticket counts, and the total price of the seated tickets.
+"""The indexes in a sales row: four ticket counts, and the total of prices and kept amounts.
 
 A ticket's state is the index under which it is counted: `_SEATED`, `_WAITING` or `_CANCELLED`. `_UNPAID`
 counts the seated tickets that are not paid yet.
 """
 _EVERYBODY: Final = (_ANY, _ANY)
+_SALES_POTS: Final = (Pot.PRICE, Pot.FEE)
 
 AnswerValue = str | int | float
 AnswerPair = tuple[str, AnswerValue]
@@ -96,19 +97,22 @@ class ReportTotals:
         )
         quarter = registration.decided_ms // 1000 // _QUARTER_HOUR_S
         states_by_ticket: dict[int, list[tuple[str, int]]] = {}
+        amounts = _sales_by_item(registration)
         for item in registration.places(with_ended=True) + registration.donations(with_ended=True):
             state = _ticket_state(registration, item)
-            if state is None:
+            if state is None and not amounts[item.number]:
                 continue
             is_admission = item.admits  # whether it admits a person, unlike an add-on
             slot_row = row_key_of(item.slot) if item.slot and item.addon else ""
             sales_row = self._sales.setdefault(
                 (quarter, item.category, slot_row, is_admission, charged_rates(registration, item)), [0] * 5
             )
+            sales_row[_AMOUNT] += times * amounts[item.number]
+            if state is None:
+                continue
             sales_row[state] += times
             if state == _SEATED:
                 sales_row[_UNPAID] += times * unpaid
-                sales_row[_AMOUNT] += times * (item.price_minor - _test_money_minor(registration, item))
             if state != _CANCELLED and not item.donation:
                 ticket_number = item.number if item.addon is UNSET else item.addon.ticket
                 states_by_ticket.setdefault(ticket_number, []).append((item.category, state))
@@ -248,21 +252,21 @@ def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
     return None if is_excluded else _CANCELLED
 
 
-def _test_money_minor(registration: Registration, ticket: Ticket) -> int:
-    """Return the part of a ticket's price that was paid without real money.
-
-    Each item of `account.funds` assigns part of a payment to a ticket (`seat`) and a purpose (`pot`).
-    """
-    account = registration.account
-    if account is UNSET or not (test_payments := account.test_payments):
-        return 0
-    return sum(
-        allocation.amount_minor
-        for allocation in account.funds
-        if allocation.payment in test_payments
-        and allocation.seat == ticket.number
-        and allocation.pot is Pot.PRICE
-    )
+def _sales_by_item(registration: Registration) -> Counter[int]:
+    """Return the prices and fees in the order's books by ticket number, less what test money has paid."""
+    amounts, account = Counter[int](), registration.account
+    if account is UNSET:  # it is free, or was last changed by rules without accounts
+        for item in registration.priced_units(with_ended=True):
+            is_seated = _ticket_state(registration, item) == _SEATED
+            amounts[item.number] = item.price_minor * is_seated + item.fee_minor
+        return amounts
+    for charge in account.charges:
+        if charge.pot in _SALES_POTS:
+            amounts[charge.seat] += charge.amount_minor
+    for part in account.funds:
+        if part.pot in _SALES_POTS and part.payment in account.test_payments:
+            amounts[part.seat] -= part.amount_minor
+    return amounts
 
 
 def _add_sales(total: Sales, row: list[int], rates: Rates) -> None:

@@ -45,8 +45,8 @@ class People(msgspec.Struct):
 
 
 class TicketSales(People):
-    """The sales of a ticket or add-on. `returned` were cancelled. Those with a seat cost `amount_minor` in
-    total, in minor units, including `tax_minor` of tax."""
+    """The sales of a ticket or add-on. `returned` were cancelled. `amount_minor` is the price of those with a
+    seat plus what was kept of the others, in minor units, including `tax_minor` of tax."""
 
     category: str
     label: str

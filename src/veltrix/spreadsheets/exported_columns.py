@@ -38,6 +38,7 @@ EXPORT_ONLY_COLUMNS: Final = frozenset(
         "slot",
         "slot_starts_at",
         "addon_to",
+        "price_minor",
         "note",
         "tags",
     }

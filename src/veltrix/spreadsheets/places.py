@@ -63,7 +63,7 @@ def ticket_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, 
     A single time slot applies to all tickets.
     """
     result = {"number": str(index + 1), **cells}
-    for field in "spot", "slot", "addon_to":
+    for field in "spot", "slot", "addon_to", "price_minor":
         text = cells.get(field, "")
         values = text.split(";" if ";" in text else ",", count - 1)
         default = text if field == "slot" else ""

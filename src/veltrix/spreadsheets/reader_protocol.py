@@ -16,8 +16,8 @@ AMOUNT_KEY: Final = "paid_elsewhere"
 """Metadata keys of an imported registration: its order number in the previous product, and the amount paid
 there.
 """
-PLACE_FIELDS: Final = frozenset({"section", "row", "spot", "slot", "addon_to"})
-"""The fields for a ticket's seat and time slot, and for an add-on's ticket."""
+PLACE_FIELDS: Final = frozenset({"section", "row", "spot", "slot", "addon_to", "price_minor"})
+"""The fields for a ticket's seat, time slot and chosen price, and for an add-on's ticket."""
 
 
 ChosenStatus = Literal["attending", "paid", "unpaid", ""]
@@ -84,6 +84,8 @@ class ReadOptions(msgspec.Struct):
     """The most tickets per registration. Larger orders are split."""
     prices: dict[str, Decimal] = {}
     """The price of each ticket type, in major currency units."""
+    open_prices: list[str] = []
+    """The ticket types whose buyers choose the price."""
     statuses: dict[str, ChosenStatus] = {}
     guess: Guess = Guess.HEADINGS
     spots: list[str] = []

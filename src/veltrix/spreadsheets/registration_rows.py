@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 from veltrix.domain import limits
 from veltrix.domain.orders.registration import Arrangement
 from veltrix.formatting.date_parsing import DayMonth
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.spreadsheets.answer_cells import (
     AmbiguousCell,
     AnswerColumn,
@@ -25,6 +26,7 @@ from veltrix.spreadsheets.attendance import (
     SHOWN_CHARS,
     Attendance,
     AttendanceReader,
+    amount_in,
     is_status_value,
 )
 from veltrix.spreadsheets.column_mapping import ColumnMapping, column_letters, filled_cells, normalize_heading
@@ -114,7 +116,7 @@ class RowConverter:
         """Prepare the column parsers. In the API's own CSV format, "Last, First" names are not swapped."""
         self._columns, self._prices, self._addons = columns, options.prices, options.addons
         layout = recognize_layout(heading)  # has a name only if the file is a known ticket shop's export
-        self._is_known_product = bool(layout.name)
+        self._product = layout.name
         questions = {question.key: question for question in options.questions}
         self._ticket_questions = {key for key, question in questions.items() if question.of_seats}
         self._answer_columns = {
@@ -129,7 +131,7 @@ class RowConverter:
             if name.startswith("answers.") and name not in options.file_fields
         }
         self._ticket_names = TicketNames(options, layout)
-        self._places = PlaceNames(options)
+        self._places, self._open_prices = PlaceNames(options), options.open_prices
         self.arrangement = options.arrangement
         self._tickets_max, self._buyer_fields = _order_bounds(layout, options)
         # Only Veltrix's own exports have a column with registration ids.
@@ -251,7 +253,7 @@ class RowConverter:
                 Arrangement.PAY_LATER if result.amount_paid else rows[0].attendance.arrangement
             )
             amounts = [row.attendance.amount_text for row in rows if row.attendance.partial_amount]
-        elif all(row.attendance.full_amount for row in rows) and (len(rows) == 1 or self._is_known_product):
+        elif all(row.attendance.full_amount for row in rows) and (len(rows) == 1 or self._product):
             # An ordinary list may repeat an order's total in each of its rows.
             result.amount_paid = sum((row.attendance.full_amount for row in rows), Decimal())
         notes = {ORDER_KEY: rows[0].cells.get("order", ""), AMOUNT_KEY: " + ".join(amounts)}
@@ -300,6 +302,9 @@ class RowConverter:
         }
         payment_cells = {column.pointer: cell for column, cell in unmapped if column.may_concern_payment}
         cells = cells | ({"status": ""} if self._is_own_export else cancellation_cells)
+        paid, total = (amount_in(cells.get(name, "")) for name in ("paid", "price"))
+        if self._product == OWN_PRODUCT and paid and total and paid > total:
+            cells["paid"] = cells["price"]  # the rest belongs to cancelled tickets
         attendance = self._attendance_reader.read(cells, price, payment_cells)
         if further_addresses := addresses_in(cells.get("email", ""))[1:]:
             params = {"given": ", ".join(further_addresses)[:SHOWN_CHARS]}
@@ -418,6 +423,12 @@ class RowConverter:
         tickets.append(_Ticket(cells["number"], {"category": type_key, "answers": answers or None, **place}))
         if attendee is not None:
             tickets[-1].body["attendee"] = attendee
+        if type_key in self._open_prices:
+            warning = ReaderFault("/categories", "unknown_price")
+            if (price_minor := whole_number(unescape_cell(cells["price_minor"]))) is not None:
+                tickets[-1].body["price_minor"] = price_minor
+            elif (cells["price_minor"] or self._is_own_export) and warning not in result.warnings:
+                result.warnings.append(warning)
 
 
 def _order_bounds(layout: Layout, options: ReadOptions) -> tuple[int, tuple[str, ...]]:

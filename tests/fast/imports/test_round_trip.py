@@ -7,7 +7,7 @@ from random import Random
 import pytest
 import xlsxwriter
 
-from tests.support.groups import GALA, TABLE, act, buy
+from tests.support.groups import GALA, GIFT, TABLE, act, buy
 from tests.support.imports.files import import_file
 from tests.support.imports.sheets import XLSX
 from tests.support.platform import running_platform
@@ -16,6 +16,7 @@ from tests.support.rescheduling import open_event_client
 
 pytestmark = pytest.mark.extended
 
+TYPES = [kind | {"minimum_minor": 500} if kind["key"] == "gift" else kind for kind in GALA["categories"]]
 FORMATS = [
     ("csv", "en"),
     ("excel", "en"),
@@ -31,7 +32,7 @@ def random_items(random, has_extras):
         return {"addons": ["meal"]} if has_extras and random.random() < 0.5 else {}
 
     for key in random.sample(["std", "std", "table", "table", "gift"], random.randint(1, 5)):
-        yield {"category": key} | ({} if key == "gift" else extras())
+        yield {"category": key} | ({"price_minor": random.randint(500, 9000)} if key == "gift" else extras())
         if key == "table":
             yield TABLE | {"joins_group": True} | extras()
 
@@ -49,13 +50,15 @@ async def place_random_orders(event, random, has_extras):
 
 
 async def orders_of(event):
-    """Count the orders by their contact, and by each person's or donation's type, role and extras."""
+    """Count the orders by their contact, and by each person's or donation's type, role, extras and price."""
     orders = Counter()
     for order in (await event.call("GET", "/registrations?status=confirmed&consistency=strong"))["items"]:
         items = [item for item in order["seats"] if item["status"] == "active"]
         extras = Counter(item.get("addon_to") for item in items)
+        stored = await event.platform.ledger.registration(order["id"])
+        donated = {item.number: item.price_minor + item.covered_minor for item in stored.donations()}
         people = [
-            (item["category"], "part_of" in item, extras[item["number"]])
+            (item["category"], "part_of" in item, extras[item["number"]], donated.get(item["number"]))
             for item in items
             if "addon_to" not in item
         ]
@@ -69,7 +72,7 @@ async def test_exporting_and_importing_changes_nothing(file_format, language, by
     async with running_platform() as platform:
         for seed in range(20 if full else 2):
             has_extras = seed % 2 == 1
-            settings = GALA | {"categories": GALA["categories"][: None if has_extras else -1]}
+            settings = GALA | {"categories": TYPES[: None if has_extras else -1]}
             event, copy = [
                 await open_event_client(platform, settings, slug=f"{name}-{seed}") for name in "ab"
             ]
@@ -82,6 +85,16 @@ async def test_exporting_and_importing_changes_nothing(file_format, language, by
                     platform, target.id, export.content, export.headers["content-type"]
                 )
                 assert await orders_of(target) == expected, (seed, rows)
+
+
+async def test_an_export_without_chosen_prices_gets_a_warning():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        copy = await open_event_client(platform, GALA, slug="copy", categories=TYPES)
+        await buy(event, GIFT)
+        export = await platform.organizer.get(f"{event.path}/export?format=csv")
+        rows, _ = await import_file(platform, copy.id, export.content, "text/csv")
+        assert "suggested price" in str(rows)
 
 
 async def test_the_readable_export_counts_a_table_once():
@@ -104,5 +117,5 @@ async def test_a_workbook_of_release_1_1_counts_people():
         event = await open_event_client(platform, GALA)
         await import_file(platform, event.id, file.getvalue(), XLSX)
         assert list(await orders_of(event)) == [
-            ("ada@example.org", ("table", False, 0), *[("table", True, 0)] * 3)
+            ("ada@example.org", ("table", False, 0, None), *[("table", True, 0, None)] * 3)
         ]

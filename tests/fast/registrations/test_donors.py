@@ -131,6 +131,21 @@ async def test_what_the_terms_keep_of_a_donation_stays_a_donation(rules, expecte
         assert await totals(event, "fee", "donated", "refund") == expected
 
 
+async def test_the_report_has_what_a_cancelled_order_leaves():
+    async with running_platform() as platform:
+        regular, *others = GALA["categories"]
+        event = await open_event_client(platform, GALA, categories=[regular | {"tax_percent": 25}, *others])
+        order = await buy(event, TICKET, GIFT)
+        choices = words((await platform.public.get(f"/r/{order['link']}/cancel")).text)
+        assert "Regular · Gift" in choices and choices.count("Give back 1 ticket") == 1
+        await event.cancel_as_attendee(order)
+        lines = (await event.call("GET", "/report?consistency=strong"))["products"]
+        sales = {
+            line["label"]: (line["amount_minor"], line["tax_minor"]) for line in lines if line["returned"]
+        }
+        assert sales == {"Regular": (2000, 400), "Gift": (1250, 0)}
+
+
 async def test_the_organizer_keeps_a_donation_as_a_donation_and_can_still_refund_it():
     async with event_with_mail(**GALA) as harness:
         event = EventClient(harness.platform, harness.event)

@@ -309,7 +309,7 @@ def _fitted_to_slots(context: Context, spec: EventSpec) -> tuple[EventSpec, tupl
     if not context.has(Fix.EXTENSION_FOLLOWS_SLOTS):
         return spec, ()
     # Shortening a running event could end it at once.
-    if event.moves.unextended and not spec.has_begun(context.now_ms):
+    if chosen != periods_of(spec) and not spec.has_begun(context.now_ms):
         shorter = shortened_to_slots(spec, chosen)
         spec = spec if check_spec(shorter) else shorter
     return spec, tuple(chosen[key] for key, period in periods_of(spec).items() if period != chosen[key])

@@ -92,9 +92,34 @@ def periods_of(spec: EventSpec) -> dict[str, Day]:
 
 
 def chosen_periods(event: Event, spec: EventSpec) -> dict[str, Day]:
-    """Like `periods_of`, but without the extensions by slots. Times that `spec` changes count as chosen."""
+    """Like `periods_of`, but without the extensions by slots. Times that `spec` changes count as chosen.
+
+    An event that consists of its slots has no times of its own, so it follows a correction of theirs.
+    """
     old, new = periods_of(event.spec), periods_of(spec)
+    follows_slots = old == new == _span_of_slots(event.spec) and not event.moves.unextended
+    if follows_slots and _cancelled_count(spec) <= _cancelled_count(event.spec):
+        return _span_of_slots(spec) or new
     return new | {day.key: day for day in event.moves.unextended if old.get(day.key) == new.get(day.key)}
+
+
+def _span_of_slots(spec: EventSpec) -> dict[str, Day]:
+    """Like `periods_of`, from the first to the last open slot; empty if there is more to the event."""
+    slots = outer_slots(spec, day=None)
+    if (
+        spec.days
+        or spec.series
+        or not (slots and has_only_slots(spec) and all(item.slots for item in spec.programme))
+    ):
+        return {}
+    first_ms = min(slot.planned_start_ms for slot in slots)
+    last_ms = max(slot.planned_end_ms for slot in slots)
+    starts, ends = local_time(first_ms, spec.time_zone), local_time(last_ms, spec.time_zone)
+    return {"": Day("", starts, ends)} if starts[:10] == spec.starts_local[:10] else {}
+
+
+def _cancelled_count(spec: EventSpec) -> int:
+    return sum(len(row.closed) - len(row.surplus) for row in spec.slot_rows)
 
 
 def shortened_to_slots(spec: EventSpec, chosen: Mapping[str, Day]) -> EventSpec:
@@ -105,8 +130,12 @@ def shortened_to_slots(spec: EventSpec, chosen: Mapping[str, Day]) -> EventSpec:
     slot_starts = (local_time(slot.planned_start_ms, spec.time_zone) for slot in outer_slots(spec, day=None))
     later = replace(spec, starts_local=max(spec.starts_local, min([chosen[""].starts_local, *slot_starts])))
     # After a later start, an item in the early morning could count as one of the following night.
-    if all(item_start(later, item) == item_start(spec, item) for item in spec.programme):
-        spec = later
+    programme = tuple(
+        item if item_start(later, item) == item_start(spec, item) else replace(item, next_date=False)
+        for item in spec.programme
+    )
+    if later.starts_local[:10] == spec.starts_local[:10]:
+        spec = replace(later, programme=programme)
     return extended_to_last_slot(replace(spec, ends_local=chosen[""].ends_local))
 
 

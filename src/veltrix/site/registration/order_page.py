@@ -446,8 +446,9 @@ class OrderPageBuilder:
         view = self._view
         text = self._text
         count = _ticket_count(self._active_tickets)
-        label = text["your_order" if count < len(self._active_tickets) else "all_tickets"]
-        detail = ""
+        has_donation = count < len(self._active_tickets)
+        label = text["your_order" if has_donation else "all_tickets"]
+        detail = _joined(*dict.fromkeys(item.title for item in self._active_tickets)) if has_donation else ""
         if len(self._active_tickets) == 1:
             label = self._display_name(self._active_tickets[0])
             detail = self._active_tickets[0].included
@@ -457,7 +458,8 @@ class OrderPageBuilder:
             when = self._fmt.when(self._event.spec.starts_ms(), self._event.spec.time_zone)
             consequence = f"{consequence} {text['several_stay']}"
             return CancellationOption(text["this_date"], when, view.back, consequence, text["cancel_date"])
-        button = text["give_back_count"].format(count=count) if has_tickets else self._cancellation_title()
+        action = text["cancel_order"] if has_donation else text["give_back_count"].format(count=count)
+        button = action if has_tickets else self._cancellation_title()
         return CancellationOption(label, detail, view.back, consequence, button)
 
     def _cancel_booking_option(self) -> CancellationOption:

@@ -62,6 +62,25 @@ async def test_overlapping_and_nightly_slots_of_a_new_event_need_a_confirmation(
         assert "Are these times right?" in member.confirmation and "/events/evt_" in member.page.url.path
 
 
+@pytest.mark.parametrize(("typed", "corrected"), [("2-8", "14-20"), ("1-3pm", "13-15"), ("9-5", "09-17")])
+async def test_an_event_that_consists_of_its_slots_follows_their_correction(typed, corrected):
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
+        fields = form_of(await member.open("/console/events/new?kind=appointments"))
+        fields |= {"title": "Escape", "begins": "2031-10-04", "time_zone": "UTC", "titles": "Lab\nVault"}
+        await member.send(fields | {"times": typed, "minutes": "60", "capacity": "6", "exclusive": "1"})
+        event = EventClient(platform, member.page.url.path.split("/")[3])
+        await event.call("POST", "/open")
+        for room in "lab", "vault":
+            await save(member, event, f"rows/{room}/edit", times=corrected)
+        first, last = map(int, corrected.split("-"))
+        assert list(await open_slots(event)) == [f"04T{hour:02}:00" for hour in range(first, last)]
+        saved = await event.call("GET")
+        assert [saved["starts_at"], saved["ends_at"]] == [
+            f"2031-10-04T{hour:02}:00" for hour in (first, last)
+        ]
+
+
 async def test_early_slots_of_a_two_day_event_are_on_the_chosen_day():
     async with running_console() as (platform, _, sign_in):
         event = await open_event_client(
