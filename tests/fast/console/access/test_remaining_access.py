@@ -266,7 +266,8 @@ async def test_the_review_lists_what_was_made_in_those_sessions():
         assert own_key not in listed
         assert {path for path in listed if listed[path]} == {key, f"/v1/keys/{second['id']}"}
         await staying.send({path: "1" for path in listed if listed[path]})
-        assert (await platform.client().get("/v1/members", headers=bearer(secret))).status_code == 401
+        keys = await staying.open("/console/keys")
+        assert "Website" in keys and "Laptop" not in keys
 
 
 @pytest.mark.parametrize("is_revoked", [True, False])
