@@ -85,14 +85,15 @@ async def order(player: Player, choose: Chooser):
 
 
 async def move_in(player: Player, choose: Chooser):
-    """Import an order that was paid in another ticketing system."""
-    skip_unless(player.setup.kind != "pass")
+    """Import an order that was paid in another ticketing system. Only an open event takes imports."""
+    path = f"/v1/events/{player.events[0].id}"
+    skip_unless(player.setup.kind != "pass" and (await player.read(path))["status"] == "open")
     basket = choose(BASKETS)
     buyer = player.world.add_person(player.world.unused_names()[0])
     buyer.purchase.paid_elsewhere = tuple(re.findall(r"\w+", basket))
     row = json.dumps({"contact": buyer.contact, "seats": _parse_basket(basket)}).encode()
     player.narrate(f"{buyer} is imported with {basket}, paid elsewhere.")
-    await player.attempt(None, f"/v1/events/{player.events[0].id}/imports?arrangement=paid_elsewhere", row)
+    await player.attempt(None, f"{path}/imports?arrangement=paid_elsewhere", row)
 
 
 def _parse_basket(basket: str) -> list[Json]:
