@@ -173,3 +173,16 @@ async def test_the_printed_list_has_several_answers_and_marks_unpaid_people():
         fields = {"kind": "lists", "action": "print", "column.team": "1", "column.shirt": "1"}
         (page,) = pages_of(await organizer.post("/print", fields))
         assert "Team Shirt Paul Standard Otters XL Uma Unpaid Standard Otters XL" in text_of(page)
+
+
+async def test_printouts_include_unpaid_people_where_they_are_expected():
+    expected = {
+        "kind=lists": "confirmed,held",
+        "kind=lists&status=confirmed,held,waitlisted": "confirmed,held",
+        "kind=lists&status=confirmed": "confirmed",
+        "kind=badges": "confirmed",
+        "kind=badges&payment=due": "confirmed,held",
+    }
+    async with organizer_of(payment={"at_door": True}) as organizer:
+        for query, status in expected.items():
+            assert form_of(await organizer.open(f"/print?{query}"))["status"] == status, query

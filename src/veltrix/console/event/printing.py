@@ -166,6 +166,7 @@ class PrintPages:
             ],
             questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
             group=selection,
+            default_status=_default_status(kind, selection),
             group_text=await describe_selection(visitor, event, selection)
             if selection and selection != default_selection(event)
             else "",
@@ -179,6 +180,13 @@ class PrintPages:
             # Members who are restricted to certain events cannot set the organizer's default design.
             general=not visitor.member.events,
         )
+
+
+def _default_status(kind: str, selection: Fields) -> str:
+    """A list marks unpaid people, so it includes them. So does any printout that selects by payment."""
+    if (kind == "lists" or "payment" in selection) and selection.get("status") != "confirmed":
+        return "confirmed,held"
+    return selection.get("status", "confirmed")
 
 
 def _label_options(visitor: Visitor) -> list[tuple[str, str]]:
