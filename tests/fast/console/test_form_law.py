@@ -1,6 +1,7 @@
 """Every form of the console keeps what it saves, and loses nothing when it refuses.
 
-`-k saveSetting` selects a route, and `FORMS='saveSetting venue'` some of its forms.
+`-k saveSetting` selects a route, and `FORMS='saveSetting venue'` some of its forms. Without `--full`, each
+route gets only a few inputs.
 """
 
 import os
@@ -42,15 +43,15 @@ def test_the_sample_data_shows_a_form_of_every_route(forms):
 
 
 @pytest.mark.parametrize("route", sorted(ROUTES - UNREACHED.keys()))
-def test_forms_obey_the_law(sample, forms, route):
+def test_forms_obey_the_law(sample, forms, route, full):
     if route in STATES:
         sample = replace(sample, state=STATES[route])
         forms = run_on_virtual_time(find_forms(sample))
     prefix = os.environ.get("FORMS", "")
     chosen = [form for form in forms if form.route == route and form.name.startswith(prefix)]
     assert chosen
-    breaches = run_on_virtual_time(breaches_of(sample, chosen))
+    breaches = run_on_virtual_time(breaches_of(sample, chosen, full=full))
     assert [breach for breach in breaches if not matching(EXCEPTIONS, breach)] == []
-    if not prefix:
+    if full and not prefix:
         needed = {row for breach in breaches for row in matching(EXCEPTIONS, breach)}
         assert {row for row in EXCEPTIONS if row.startswith((f"{route} ", f"{route}:"))} == needed

@@ -7,6 +7,7 @@ import re
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
+from math import ceil
 from unittest.mock import patch
 
 from tests.support.form_law.discovery import FoundForm
@@ -19,6 +20,7 @@ from veltrix.web.problems import Problem
 
 _STATED_LIMIT = re.compile(r"(?:at most|more than|to) ([\d,]+)")
 _QUESTIONS_MAX = 4
+_SAMPLED_PROBES = 6
 Breaches = AsyncIterator[str]
 """Each breach begins with the field's name, or with "form"."""
 
@@ -59,8 +61,8 @@ class _Trial:
         form = self._found.form
         if form.values:
             changed = {name: self._example(form.fields[name]) for name in form.values}
+            yield partial(self._refused_by_api, changed)  # the first probe is in every sample
             yield partial(self._refused_by_api, {})
-            yield partial(self._refused_by_api, changed)
         for field in (form.fields[name] for name in self._found.field_names):
             if matching(UNSAVED, f"{self._found.name}: {field.name}"):
                 continue
@@ -222,19 +224,19 @@ async def _run(probe: Callable[[], Breaches]) -> list[str]:
         return ["form cannot be opened again"]
 
 
-async def breaches_of(sample: Sample, forms: list[FoundForm]) -> list[str]:
+async def breaches_of(sample: Sample, forms: list[FoundForm], *, full: bool) -> list[str]:
     """Return what these forms do wrong, as in "saveSetting venue: join_url is lost in a refusal"."""
     breaches = dict[str, None]()
     async with running_copy(sample) as console:
-        for found in forms:
-            for probe in _Trial(console, found).probes():
-                was_changed = console.is_changed
-                result = [f"{found.name}: {breach}" for breach in await _run(probe)]
-                # Probes share a copy, which is cheaper. A new breach counts only on fresh data.
-                if was_changed and any(
-                    breach not in breaches and not matching(EXCEPTIONS, breach) for breach in result
-                ):
-                    await console.reset()
-                    result = [f"{found.name}: {breach}" for breach in await _run(probe)]
-                breaches |= dict.fromkeys(result)
+        probes = [(found.name, probe) for found in forms for probe in _Trial(console, found).probes()]
+        for name, probe in probes if full else probes[:: ceil(len(probes) / _SAMPLED_PROBES)]:
+            was_changed = console.is_changed
+            result = [f"{name}: {breach}" for breach in await _run(probe)]
+            # Probes share a copy, which is cheaper. A new breach counts only on fresh data.
+            if was_changed and any(
+                breach not in breaches and not matching(EXCEPTIONS, breach) for breach in result
+            ):
+                await console.reset()
+                result = [f"{name}: {breach}" for breach in await _run(probe)]
+            breaches |= dict.fromkeys(result)
     return list(breaches)

@@ -129,6 +129,8 @@ _SAME_MEANING = "The same value is written in another way."
 EXCEPTIONS = {
     "changeSlots: min_people is saved as '', .*": _DEFAULT,
     "changeSlots: (minutes|pause) (changes times|is saved as '3').*": "The times list the new slots.",
+    "changeSlots: pause (changes minutes .* to ''|is saved as '900'.*)": "Only one slot fits the period.",
+    "changeSlots: times leaves /programme/0/slots/count .*": "A published slot is hidden, but not removed.",
     "saveMailAccount 1: imap.host changes imap.*": "The port and the encryption are detected.",
     "saveSeatingText: hall leaves /pools/.*": "The first plan turns the event's seats into a price area.",
     r"saveTickets t-row: \S+ leaves /categories/box/(after|pools) .*": "A published step or pool stays.",
@@ -137,7 +139,9 @@ EXCEPTIONS = {
     "changeSeriesCalendar: every is saved as '', .*": _DEFAULT,
     r"changeSeriesCalendar: \S+ changes on\..*": "The dates follow from the rule, and are previewed.",
     r"changeSeriesCalendar: (repeat changes (day|position)\.|(end|until) changes count).*": _HIDDEN,
-    r"changeSeriesCalendar: \S+ leaves /rule as FREQ=WEEKLY;BYDAY=TU;COUNT=3, .*": _SAME_MEANING,
+    r"changeSeriesCalendar: \S+ leaves /rule as FREQ=WEEKLY(;BYDAY=TU)?;COUNT=3(;INTERVAL=1)?, .*": (
+        _SAME_MEANING
+    ),
     r"saveMailAccount 1: \S*host is saved as .*, but shows 'xn--.*": _SAME_MEANING,
     "checkTicket ticket: (form is never accepted|ticket is not named .*): Invalid ticket.*": (
         "The law knows no ticket's code, and the verdict names the code."
