@@ -125,18 +125,15 @@ class NeverMoved(_DatedStory):
         zone = self._random.choice(["UTC", "UTC", "Atlantic/Cape_Verde"])
         # All refund deadlines of this start have passed, unless a draw has to come first.
         start = self.now() + timedelta(days=3 if event["draw"] else 0)
-        sale = {"windows": [{"closes_at": event["end_time"]}]}
-        sale |= {"needs_approval": takes_application, "metadata": {"stage": "set-up"}, "reminders": []}
-        await player.request_ok("PATCH", path, sale)
+        sale = {"windows": [{"closes_at": event["end_time"]}], "metadata": {"stage": "set-up"}}
+        # The near start must neither send a reminder nor rule out a bank transfer.
+        meanwhile = {"needs_approval": takes_application, "reminders": [], "transfers_in_time": False}
+        await player.request_ok("PATCH", path, sale | meanwhile)
         await self._move(player, path, f"{start.date()}T19:00", zone)
         if takes_application:
             await ticket_steps.order(player, Chooser(self._random))
         await self._move(player, path, event["starts_at"], "UTC")
-        await player.request_ok(
-            "PATCH",
-            path,
-            {name: event[name] for name in ("needs_approval", "reminders")} | {"metadata": None},
-        )
+        await player.request_ok("PATCH", path, {name: event[name] for name in meanwhile} | {"metadata": None})
         await player.settle()
         self.outputs.clear()
         for application in (await player.refresh_snapshot()).registrations:
