@@ -16,7 +16,8 @@ from veltrix.texts import texts
 
 def event_label(spec: EventSpec, fmt: Formatter) -> str:
     """Return the event's title and day, which distinguishes the occurrences of a series."""
-    return f"{spec.title.best(fmt.language)} · {fmt.day(spec.starts_ms(), spec.time_zone)}"
+    start = (spec if spec.has_date() else spec.remainder()).starts_ms()
+    return f"{spec.title.best(fmt.language)} · {fmt.day(start, spec.time_zone)}"
 
 
 def public_task(task: Task, view: EventView | None, fmt: Formatter, base_url: str) -> PublicTask:

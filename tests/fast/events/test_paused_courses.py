@@ -7,7 +7,7 @@ from tests.support.console.forms import form_of
 from tests.support.invoices.business import SELLER
 from tests.support.invoices.lost_addresses import COMPANY
 from tests.support.invoices.lost_vat import LOSING_RULES, update
-from tests.support.platform import running_platform
+from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.rescheduling import (
     PRICED_EVENT,
     EventClient,
@@ -189,13 +189,15 @@ async def test_order_and_task_show_the_pause_right_after_an_evening():
     async with running_platform() as platform:
         event = await open_event_client(platform, COURSE)
         order = await event.buy()
+        await event.call("PATCH", needs_approval=True)
+        await event.order("Bob")
         await move_clock_to_utc("2031-10-11T20:05")
         await event.call("POST", "/postpone", held_days=HELD, full_refund=False)
         await settle()
         page = " ".join((await platform.public.get(f"/r/{order['link']}")).text.split())
         tasks = (await platform.organizer.get("/v1/tasks")).json()["tasks"]
-        (subject,) = (task["subject"] for task in tasks if task["kind"] == "postponed")
-        assert subject.split()[-2:] == ["18", "October"]
+        days = {task["kind"]: " ".join(task["subject"].split()[2:]) for task in tasks}
+        assert (days["postponed"], days["applications"]) == ("18 October", "18 October (postponed)")
         assert "Sat 11 Oct, 19:00" not in page
 
 
@@ -214,3 +216,29 @@ async def test_invoice_of_a_buyer_who_waited_begins_with_the_first_charged_day(r
         (invoice,) = (await platform.ledger.registration(order["id"])).invoices
         assert (await event.read(order))["payment"]["due_minor"] == 1000
         assert invoice.starts.startswith(first_day)
+
+
+@pytest.mark.parametrize("resumes", [True, False])
+async def test_invoice_of_a_buyer_who_leaves_ends_with_the_last_held_day(resumes):
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        event = await open_event_client(platform, COURSE)
+        order = await event.order(invoice=COMPANY)
+        await move_clock_to_utc("2031-10-13T09:00")
+        await event.call("POST", "/postpone", held_days=HELD, full_refund=False)
+        if resumes:
+            await event.call("POST", "/reschedule", starts_at=RESUMPTION, full_refund=False)
+        for action, body in (
+            ("payments", {"amount_minor": 2000}),
+            ("cancel", {}),
+            ("payments", {"amount_minor": -1000}),
+        ):
+            path, headers = (
+                f"/v1/registrations/{order['id']}/{action}",
+                {"idempotency-key": new_idempotency_key()},
+            )
+            (await platform.organizer.post(path, json=body, headers=headers)).raise_for_status()
+        await settle()
+        invoice = (await platform.ledger.registration(order["id"])).invoices[-1]
+        assert (invoice.starts, invoice.ends) == ("2031-10-04T19:00", "2031-10-11T22:00")
+        assert not invoice.undated

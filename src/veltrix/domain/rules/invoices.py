@@ -290,6 +290,8 @@ def _add_invoice(
     lines, starts, ends = _with_service_days(
         charged.lines, other_charges.lines, period, earlier_documents, undated
     )
+    if held_until := _end_before_pause(spec, lines, starts, ends):
+        ends, undated = held_until, UNSET
     if not lines or len(earlier_documents) >= limits.INVOICES_MAX:
         return
     is_replacement = earlier_documents and earlier_documents[-1].cancels and not is_addition
@@ -380,6 +382,13 @@ def _holder_of(registration: Registration, order: str) -> int:
             return former.holder
     versions = map(registration.held_since, earlier_versions(registration.holder, registration.holder_skips))
     return next((holder for holder in versions if order_of_holder(registration, holder) == order), 0)
+
+
+def _end_before_pause(spec: EventSpec, lines: Sequence[InvoiceLine], starts: str, ends: str) -> str:
+    """Return the end of the held days, if the invoice has only fees and a pause has cut its period short."""
+    if (spec.has_date() and ends == spec.ends_local) or any(line.day or not line.kept for line in lines):
+        return ""
+    return max((day.ends_local for day in spec.held_days() if starts < day.ends_local <= ends), default="")
 
 
 def _with_service_days(
