@@ -30,6 +30,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReturnVisit, UsePass, Withdraw
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.local_times import local_time
 from veltrix.domain.events.times import known_or
 from veltrix.domain.facts import VISIT_USED, FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
@@ -400,7 +401,8 @@ class PassVisits:
             return await self._return_visit(record, visit)
         spec, status = occurrence.event.spec, occurrence.event.status
         slot = find_slot(spec, ticket.tickets(with_ended=True)[0].slot)
-        if status is EventStatus.CANCELLED or (slot and slot.is_closed and not consumes_visit(ticket)):
+        is_called_off = (slot and slot.is_closed) or _has_moved(spec, visit)
+        if status is EventStatus.CANCELLED or (is_called_off and not consumes_visit(ticket)):
             return await self._return_visit(record, visit, await self._usable_until_ms(occurrence.event))
         if not consumes_visit(ticket) or _is_cancelled_after_transfer(spec, ticket):
             return await self._return_visit(record, visit)
@@ -474,7 +476,7 @@ class PassVisits:
     async def _return_visit(self, record: Record[Visit], visit: Visit, usable_until_ms: int = 0) -> int:
         """Credit the visit back to its pass, following concurrent transfers.
 
-        `usable_until_ms` is set after the organizer's cancellation. Return 0 when done, or a retry time.
+        `usable_until_ms` is set if the organizer caused the return. Return 0 when done, or a retry time.
         """
         sale = await self._event_cache.latest(visit.sale)
         tried_pass_ids = set[str]()
@@ -636,6 +638,12 @@ def _drop_refused_answers(body: RegisterBody, problem: Problem) -> bool:
             del answers[key]
             has_dropped = True
     return has_dropped
+
+
+def _has_moved(spec: EventSpec, visit: Visit) -> bool:
+    """Whether the visit's date is postponed, or has moved to another day since the booking."""
+    booked_day = local_time(visit.booked_start_ms, spec.time_zone)[:10]
+    return not spec.has_date() or spec.planned_start[:10] != booked_day
 
 
 def _successor_id(ticket: Registration) -> str | None:

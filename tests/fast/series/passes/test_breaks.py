@@ -252,6 +252,27 @@ async def test_a_cancellation_extends_an_expired_pass_or_leaves_a_task(next_star
         accepted(await book(platform, link, added.id))
 
 
+@pytest.mark.parametrize(
+    ("new_start", "last_day"), [(None, "2031-07-01"), ("2031-06-10T19:00", "2031-07-10")]
+)
+async def test_giving_back_a_deferred_date_extends_an_expired_pass(new_start, last_day):
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform, offer=OFFER | {"months": 1})
+        first, *_ = await date_clients(platform, series)
+        link = await buy_pass(platform, sale, begin=True)
+        visit = accepted(await book(platform, link, first.id))
+        await first.call("POST", "/postpone", notify=True)
+        added = await add_date(platform, series, "2031-06-17T19:00")
+        await move_clock_to_utc("2031-06-01T10:00")
+        if new_start:
+            await first.call("POST", "/reschedule", starts_at=new_start)
+        accepted(await post_as_holder(platform, visit["link"], "cancel"))
+        await settle()
+
+        assert (await pass_of(platform, link))["valid_until"].startswith(f"{last_day}T22:00")
+        accepted(await book(platform, link, added.id))
+
+
 @pytest.mark.parametrize(("rules", "by_organizer"), [(15, False), (14, True)])
 async def test_neither_the_holder_nor_earlier_rules_extend_a_pass(rules, by_organizer):
     async with running_platform(rules_version=rules) as platform:
