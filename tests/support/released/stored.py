@@ -269,6 +269,8 @@ class ExpectedChange:
     field: str = ".*"
     before: Any = ...
     today: Any = ...
+    inserted: str = ""
+    """If given, two texts may differ only by insertions of this text."""
 
     def explains(self, difference: Difference) -> bool:
         return (
@@ -276,6 +278,7 @@ class ExpectedChange:
             and re.fullmatch(self.field, difference.field) is not None
             and _fits(self.before, difference.before)
             and _fits(self.today, difference.today)
+            and (not self.inserted or str(difference.today).replace(self.inserted, "") == difference.before)
         )
 
 
@@ -316,6 +319,9 @@ CORRECTED = [
         r"Sheet1\[\]\.Tickets",
         "2 × Plain seat",
         "Plain seat",
+    ),
+    ExpectedChange(
+        "The printed list did not mark unpaid orders.", r".*/attendance-list\b.*", inserted=" Unpaid"
     ),
     ExpectedChange(
         "A donor without a ticket has no calendar entry to update.",
