@@ -21,6 +21,7 @@ TEMPLATES = {
     "form.html": """{% extends "dialog.html" %}{% set back = "/" %}{% block title %}Form{% endblock %}
         {% block main %}<form method="post" enctype="multipart/form-data">
         {{ kit.field("note", "Note") }}{{ kit.drop("list", "List") }}
+        {{ kit.textarea("remark", "Remark", maxlength=10) }}
         <p id="echo" data-previewed>{{ echo }}</p>
         {{ kit.button("Update", name="action", value="preview", data_preview=true) }}
         {% for action in ("Fail", "Ask", "Leave") %}{{ kit.button(action, name="action", value=action) }}
@@ -84,6 +85,15 @@ async def test_a_file_and_typed_text_survive_errors_and_questions(dialog_tab):
     assert b"typed" in bodies[-1]
     assert len(bodies) == 3
     assert await tab.run("location.hostname + location.hash") == "localhost#end"
+
+
+async def test_a_text_beyond_its_limit_is_refused_instead_of_cut(dialog_tab):
+    tab, _ = dialog_tab
+    await tab.focus("Remark")
+    await tab.type("Use the back door")
+    await tab.until("document.activeElement.maxLength === 10")
+    state = await tab.run("[document.activeElement.value, document.activeElement.validity.tooLong]")
+    assert state == ["Use the back door", True]
 
 
 async def test_preview_updates_while_the_field_keeps_its_typed_text(dialog_tab):

@@ -271,6 +271,13 @@ addEventListener("beforeunload", (event) => {
   if ([...unsaved].some((form) => form.isConnected)) event.preventDefault();
 });
 
+// Browsers silently cut what is pasted beyond the limit. With the whole text, they ask to shorten it.
+on("beforeinput", "textarea[maxlength]", (field) => {
+  const limit = field.maxLength;
+  field.removeAttribute("maxlength");
+  setTimeout(() => field.maxLength = limit);
+});
+
 on("change", "[data-submit]", (field) => field.form.requestSubmit());
 
 // Choosing the same file again would be no change.
