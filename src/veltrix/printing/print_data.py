@@ -28,7 +28,7 @@ from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter, Queries
 from veltrix.registrations.rows import RegistrationRows, SeatRow
-from veltrix.registrations.selections import SELECTION_PARAM_NAMES, select_registration_ids
+from veltrix.registrations.selections import SELECTION_PARAM_NAMES, has_answer, select_registration_ids
 from veltrix.schemas.answer_labels import format_answer, labels_for_answers
 from veltrix.texts import texts
 from veltrix.web.problems import invalid_query
@@ -79,7 +79,7 @@ class AttendeePrintData:
         ids = await select_registration_ids(self._people, signer, event, selection)
         tickets: list[dict[str, Any]] = []
         async for page in read_registrations(self._queries, event.id, ids):
-            tickets += await self._tickets_of(cached_event, page, fields, language)
+            tickets += await self._tickets_of(cached_event, page, selection, fields, language)
             if len(tickets) > limits.PRINTED_MAX:
                 raise invalid_query("category", "many_printed", most=limits.PRINTED_MAX)
             # Pause while the server is busy with registrations.
@@ -99,19 +99,40 @@ class AttendeePrintData:
         tickets = [
             ticket
             async for page in pages
-            for ticket in await self._tickets_of(cached_event, page, fields, language)
+            for ticket in await self._tickets_of(cached_event, page, {}, fields, language)
         ]
         tickets.sort(key=lambda ticket: len(ticket["name"]), reverse=True)
         return tickets or [_placeholder_ticket(event, fields, language)]
 
     async def _tickets_of(
-        self, cached_event: CachedEvent, orders: list[Registration], fields: PrintedFields, language: str
+        self,
+        cached_event: CachedEvent,
+        orders: list[Registration],
+        selection: Mapping[str, str],
+        fields: PrintedFields,
+        language: str,
     ) -> list[dict[str, Any]]:
         event, rows = cached_event.event, list[SeatRow]()
         for order, (row, decrypted) in zip(orders, await self._rows.build(cached_event, orders), strict=True):
-            rows += self._rows.ticket_rows(event.spec, order, row, decrypted)
+            rows += _selected_rows(self._rows.ticket_rows(event.spec, order, row, decrypted), selection)
         unpaid = {order.id for order in orders if PaymentState.DUE in order.payment_states()}
         return _printed_tickets(rows, unpaid, event, fields, language)
+
+
+def _selected_rows(order: list[SeatRow], selection: Mapping[str, str]) -> list[SeatRow]:
+    """Return an order's active tickets that have the selected type, add-on and answer, with their add-ons.
+
+    If no single ticket has them all, the whole order counts, as in the console's list of people.
+    """
+    active = [row for row in order if row.status == "active"]
+    numbers = {row.number for row in active if row.addon_to is None}
+    for name in selection.keys() & {"category", "addon"}:
+        keys = selection[name].split(",")
+        numbers &= {row.addon_to or row.number for row in active if row.category in keys}
+    if "answer" in selection:
+        question, _, answer = selection["answer"].partition(":")
+        numbers &= {row.number for row in active if has_answer(row.answers, question, answer)}
+    return [row for row in active if not numbers or (row.addon_to or row.number) in numbers]
 
 
 def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> dict[str, Any]:
@@ -135,7 +156,7 @@ def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> d
 def _printed_tickets(
     rows: Sequence[SeatRow], unpaid_orders: set[str], event: Event, fields: PrintedFields, language: str
 ) -> list[dict[str, Any]]:
-    """Return the template data of each ticket that is not cancelled."""
+    """Return the template data of each ticket."""
     fmt = Formatter(language, event.spec.planned_start_ms())
     titles = {
         kind: sanitize_multiline(ticket_kind_label(event.spec, kind, fmt))
@@ -148,9 +169,8 @@ def _printed_tickets(
         formatted = format_answer(row.answers.get(key), labels.get(key, {}))
         return "" if formatted is None else sanitize_multiline(str(formatted))
 
-    active_rows = [row for row in rows if row.status == "active"]
     addons = defaultdict(list)
-    for row in active_rows:
+    for row in rows:
         if row.addon_to is not None:
             addons[row.registration, row.addon_to].append(row.kind)
     return [
@@ -167,7 +187,7 @@ def _printed_tickets(
         }
         | ({"code": row.ticket} if fields.codes and row.ticket else {})
         | _colour_fields(fields.colours.get(row.category))
-        for row in active_rows
+        for row in rows
         if row.addon_to is None and not event.spec.is_donation(row.category)
     ]
 

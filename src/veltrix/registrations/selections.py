@@ -22,6 +22,7 @@ from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.payment_reference import read_payment_reference
 from veltrix.domain.orders.registration import UNDECIDED, VISIBLE_STATUSES, PaymentState, RegistrationStatus
 from veltrix.formatting.codes import bare_codes, compact_code, find_ticket_code
+from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.people_search import Pending, PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter
 from veltrix.web.metadata_filter import METADATA_PARAM, parse_metadata_filter
@@ -172,6 +173,15 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
         pending=Pending(parameters["pending"]) if "pending" in parameters else None,
         slot=parameters.get("slot", ""),
         metadata=parse_metadata_filter(parameters),
+    )
+
+
+def has_answer(answers: Mapping[str, object], question: str, expected_answer: str) -> bool:
+    """Whether one ticket of a selected order meets the parameter `answer`."""
+    answer = answers.get(question, "")
+    return any(
+        fold_name(str(part)) == fold_name(expected_answer)
+        for part in (answer if isinstance(answer, list) else [answer])
     )
 
 

@@ -186,3 +186,27 @@ async def test_printouts_include_unpaid_people_where_they_are_expected():
     async with organizer_of(payment={"at_door": True}) as organizer:
         for query, status in expected.items():
             assert form_of(await organizer.open(f"/print?{query}"))["status"] == status, query
+
+
+@pytest.mark.extended
+async def test_a_filtered_list_leaves_out_the_other_people_of_an_order():
+    categories = [{"key": "std"}, {"key": "vip"}, {"key": "dinner", "pools": [], "addon_to": []}]
+    questions = [{"key": "meal", "label": "Meal", "kind": "text", "scope": "seat"}]
+    async with organizer_of(categories=categories, form={"questions": questions}) as organizer:
+        seats = [
+            {"category": "std", "attendee": {"name": "Gina"}, "answers": {"meal": "Fish"}},
+            {"category": "vip", "attendee": {"name": "Olaf"}, "addons": ["dinner"]},
+        ]
+        (
+            await organizer.platform.register(organizer.event, order_body() | {"seats": seats})
+        ).raise_for_status()
+        expected = {
+            "": ["Gina", "Olaf"],
+            "addon=dinner": ["Olaf"],
+            "category=std": ["Gina"],
+            "answer=meal:fish": ["Gina"],
+        }
+        for query, names in expected.items():
+            path = f"/v1/events/{organizer.event}/attendance-list?{query}"
+            (page,) = pages_of(await organizer.platform.organizer.get(path))
+            assert [name for name in ("Gina", "Olaf") if name in text_of(page)] == names, query

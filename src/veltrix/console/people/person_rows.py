@@ -15,9 +15,10 @@ from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.common.ticket_names import TicketNames
 from veltrix.console.people.answers_view import unsent_refund_minor
 from veltrix.console.people.selection import ACTIVE
-from veltrix.formatting.name_matching import fold_name, matches_search
+from veltrix.formatting.name_matching import matches_search
 from veltrix.formatting.seat_labels import reserved_seats_label
 from veltrix.kit.parts import Badge
+from veltrix.registrations.selections import has_answer
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
 
@@ -122,7 +123,11 @@ class PersonRows:
             and filters.get("checked_in", checked_in) == checked_in
             and (
                 skips_answer_check
-                or any(_has_answer(ticket, question, answer) for ticket in tickets if not ticket.addon_to)
+                or any(
+                    has_answer(ticket.answers or {}, question, answer)
+                    for ticket in tickets
+                    if not ticket.addon_to
+                )
             )
         )
 
@@ -218,11 +223,3 @@ def _holder(ticket: SeatOut, buyer: _Holder) -> _Holder:
 
 def _matches_query(holder: _Holder, query: str) -> bool:
     return matches_search(f"{holder.name} {holder.email}", query)
-
-
-def _has_answer(ticket: SeatOut, question: str, expected_answer: str) -> bool:
-    answer = (ticket.answers or {}).get(question, "")
-    return any(
-        fold_name(str(part)) == fold_name(expected_answer)
-        for part in (answer if isinstance(answer, list) else [answer])
-    )
