@@ -176,7 +176,7 @@ def _breakers(stores: NotificationStores, clock: Clock, settings: NotificationCo
 def _admin_actions(
     stores: NotificationStores,
     queries: Queries,
-    clock: Clock,
+    clock: SharedClock,
     dispatcher: Dispatcher,
     mail: Sequence[MailTransport],
 ) -> AdminActionRunner:
