@@ -19,6 +19,10 @@ MEETUP = {
         {"key": "online", "title": "Online", "pools": ["online"]},
     ],
 }
+ONE_SEAT_IN_THE_ROOM = {
+    "pools": [{"key": "room", "capacity": 1}, {"key": "online", "capacity": 5}],
+    "waitlist": {"size": 5, "mode": "skip"},
+}
 SPEAKERS = {
     "key": "speakers",
     "title": {"default": "en", "values": {"en": "Speakers", "de": "Vortragende"}},

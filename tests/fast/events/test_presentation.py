@@ -7,7 +7,17 @@ import pytest
 
 from tests.support.console.forms import form_of
 from tests.support.invoices.business import text_of_pdf
-from tests.support.meetups import IN_THE_ROOM, MEETUP, ONLINE, PRESENTATION, SPEAKERS, STREAM, png, secrets_in
+from tests.support.meetups import (
+    IN_THE_ROOM,
+    MEETUP,
+    ONE_SEAT_IN_THE_ROOM,
+    ONLINE,
+    PRESENTATION,
+    SPEAKERS,
+    STREAM,
+    png,
+    secrets_in,
+)
 from tests.support.notification.mails import parse_mail
 from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.rescheduling import (
@@ -217,6 +227,17 @@ async def test_registration_takes_one_screen_and_a_full_room_leaves_online_seats
             order = await harness.platform.public.post(f"/e/{event.id}", data=form, follow_redirects=True)
             assert secrets_in(order.text) == secrets
         assert "n.online" in form_of(await page(event, f"/e/{event.id}?step=tickets"))
+
+
+async def test_choosing_a_full_room_joins_its_waitlist_unless_the_form_promised_a_seat():
+    async with meetup(**ONE_SEAT_IN_THE_ROOM) as (harness, event):
+        earlier = await page(event, f"/e/{event.id}")
+        await event.order("Ada", [ROOM_TICKET])
+        await settle()
+        for shown, is_ordered in ((earlier, False), (await page(event, f"/e/{event.id}"), True)):
+            form = form_of(shown) | {"s0.category": "room", "name": "Bo", "email": "bo@example.org"}
+            form["key"] = new_idempotency_key()
+            assert (await harness.platform.public.post(f"/e/{event.id}", data=form)).is_redirect is is_ordered
 
 
 async def test_a_question_for_one_ticket_type_needs_the_second_step():

@@ -214,6 +214,7 @@ class NewEventPages:
             fields=fields,
             kind=kind,
             kinds=EVENT_KINDS,
+            default_online_seats=limits.ONLINE_SEATS,
             offers_online_ticket=await self._offers_online_ticket(fields),
             presets={
                 name: PRESETS[name] for name in (SINGLE_EVENT_PRESETS if kind == ONE_EVENT else (kind,))

@@ -22,6 +22,7 @@ from veltrix.console.common.events import payment_account, text_of
 from veltrix.console.common.invoice_details import invoice_details, lacks_exemption_reason
 from veltrix.console.common.origins import with_origin
 from veltrix.console.common.pages import Visitor
+from veltrix.console.common.presentations import presentation_path
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.ticket_types import ticket_types
@@ -31,6 +32,7 @@ from veltrix.events.beacon_status import BeaconStatus
 from veltrix.formatting.markdown import markdown_to_html
 from veltrix.formatting.venues import takes_online_seat
 from veltrix.kit.parts import Link
+from veltrix.organizers.presentations import PresentationOut
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.accounts import MailState
 from veltrix.schemas.events import EventOut
@@ -120,6 +122,8 @@ class _StepBuilder:
             yield self._step(
                 "questions", ", ".join(questions), f"{self._event_path}/settings/questions", dialog=False
             )
+        for step in await self._presentation():
+            yield step
         if sentences.is_paid:
             yield self._methods()
             if account := await self._account():
@@ -162,6 +166,20 @@ class _StepBuilder:
         )
         capacity = sum(pool.capacity for pool in event.pools if pool.key in counted_keys)
         return str(self._visitor.text["new_event"]["seat_count"].format(count=capacity))
+
+    async def _presentation(self) -> list[Step]:
+        """Return a step for each part in use, because a copy has the speakers and secrets of its original."""
+        visitor, path = self._visitor, f"{self._event_path}/settings"
+        presentation = await visitor.api.read(PresentationOut, presentation_path(self._event.id))
+        names = ", ".join(card.name for section in presentation.sections for card in section.cards)
+        texts = (presentation.instructions, *presentation.category_instructions.values())
+        instructions = " · ".join(text_of(text, visitor) for text in texts if text)
+        steps = (
+            self._step("join_url", self._event.join_url or "", f"{path}/venue?from=overview"),
+            self._step("cards", names, f"{path}/cards", dialog=False),
+            self._step("instructions", instructions, f"{path}/texts/instructions"),
+        )
+        return [step for step in steps if step.detail]
 
     def _methods(self) -> Step:
         href, payment = f"{self._event_path}/settings/methods?from=overview", self._event.payment

@@ -599,6 +599,14 @@ class Checkout:
         return self.page.waits or self.slots.waits or would_be_waitlisted(self.view, self.steps)
 
     @property
+    def promises(self) -> dict[str, str]:
+        """The hidden fields that replace `gets` in a form with a choice of ticket type."""
+        return {
+            f"gets.{ticket.key}": "waitlist" if would_be_waitlisted(self.view, [ticket.key]) else "seat"
+            for ticket in self.page.on_sale
+        }
+
+    @property
     def waits_for_several(self) -> bool:
         """Whether the tickets draw on several capacity pools, any of which may fill up while the order
         waits.

@@ -304,8 +304,8 @@ class EventPages:
             current_quote.total_minor > shown_minor and not code.fault
         ):
             notice = _PRICE_NOTICE
-        # `gets=seat` means that the submit button promised a seat.
-        elif values.get("gets") == "seat" and (
+        # `gets=seat` means that the form promised a seat.
+        elif values.get(f"gets.{values.get('s0.category')}", values.get("gets")) == "seat" and (
             slots.waits or self._would_be_waitlisted(request, view, code, tickets)
         ):
             notice = "waits_now"

@@ -145,6 +145,8 @@ async def test_texts_are_translated_reviewed_and_copied():
         await submit(owner, f"{event.console}/copy", {"begins": "2031-06-01T10:00"})
         copy = EventClient(platform, owner.page.url.path.rpartition("/")[2])
         assert copy.id != event.id and await copy.call("GET", "/presentation") == saved
+        for copied in (STREAM, "pilot", "Bring cake.", "Door code 4711."):
+            assert copied in owner.page.text
 
 
 async def test_the_settings_of_a_series_change_all_dates():

@@ -31,7 +31,7 @@ async def add_section(tab, heading, cards, *, logos=False):
 async def set_up_meetup(tab):
     """Return the link to share."""
     await tab.follow("New event")
-    await tab.fill({"Name": "A night about tides", "Starts": "2031-01-16T18:00", "Seats": "60"})
+    await tab.fill({"Name": "A night about tides", "Starts": "2031-01-16T18:00", "Seats": "1"})
     assert not await tab.run("document.getElementById('online_seats').checkVisibility()")
     await tab.fill({"Where": "The Boathouse, Quay Street 4", "Link to join online": STREAM})
     await tab.fill({"Seats online (optional)": "500"})
@@ -70,6 +70,9 @@ async def test_a_hybrid_meetup_from_the_first_form_to_its_mails(tab, platform):
     for ticket, secrets in (("room", IN_THE_ROOM), ("online", ONLINE)):
         await tab.open(link)
         await tab.until(f"document.images.length === 3 && {IMAGES_LOADED}")
+        await tab.run("document.getElementsByName('s0.category')[0].click()")
+        is_room_full = ticket == "online"
+        assert ("waitlist" in await tab.run("document.getElementById('order').textContent")) is is_room_full
         await tab.run(f"document.getElementsByName('s0.category')[{int(ticket == 'online')}].click()")
         await tab.fill({"Name": "Bo", "E-mail": f"{ticket}@example.org"})
         await check_page(tab)

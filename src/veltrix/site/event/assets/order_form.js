@@ -49,7 +49,8 @@ function offer() {
 export function nameButton() {
   if (settings.texts.apply || settings.timed) return;
   const waited = field("gets").value === "waitlist";
-  const waits = offer() ? offer() === "waitlist" : waited;
+  const promise = field(`gets.${field("s0.category")?.value}`) ?? field("gets");
+  const waits = (offer() || promise.value) === "waitlist";
   if (waits && !waited) waitsSince = performance.now();
   field("gets").value = waits ? "waitlist" : "seat";
   byId("waits")?.toggleAttribute("hidden", !waits);
