@@ -32,6 +32,7 @@ from veltrix.domain.accounts.account import (
     ReceivedPayment,
     Refund,
     RefundStatus,
+    TicketCharge,
 )
 from veltrix.domain.commands import ReturnMoney, Withdraw
 from veltrix.domain.events.event import Event, EventStatus, TicketType
@@ -122,6 +123,8 @@ class Statement:
     """What was paid, and has been offset against chargebacks."""
     withdrawn_minor: int = 0
     """The total that banks have withdrawn in chargebacks, including open disputes."""
+    kept_donation_minor: int = 0
+    """The part of `total_minor` that stays of cancelled donations."""
 
     @property
     def paid_minor(self) -> int:
@@ -345,6 +348,7 @@ def _add_registration(
     for charge in account.charges:
         if belongs is None or belongs(account, charge.pot, charge.order, charge.order, charge.order):
             charged[charge.pot] += charge.amount_minor
+            statement.kept_donation_minor += _kept_donation_minor(registration, charge)
     for funds in account.funds:
         if is_included(funds, funds.pot):
             paid[funds.pot] += funds.amount_minor
@@ -365,10 +369,9 @@ def _add_registration(
         )
     if event.status is EventStatus.CANCELLED:  # nothing is due, even if the account is not updated yet
         charged = {pot: min(minor, paid[pot]) for pot, minor in charged.items()}
-    total_minor = charged[Pot.PRICE] + charged[Pot.FEE]
-    statement.total_minor += total_minor
+    statement.total_minor += charged[Pot.PRICE] + charged[Pot.FEE]
     statement.fee_minor += charged[Pot.FEE]
-    statement.due_minor += total_minor - paid[Pot.PRICE] - paid[Pot.FEE]
+    statement.due_minor += sum(charged[pot] - paid[pot] for pot in (Pot.PRICE, Pot.FEE))
     if lines:
         _add_payments(statement, account, lines.values(), belongs)
 
@@ -567,3 +570,10 @@ def _settled_copy(event: Event, registration: Registration) -> Registration:
     open_account(event.spec, registration, draft)
     settle(event, draft)
     return draft
+
+
+def _kept_donation_minor(registration: Registration, charge: TicketCharge) -> int:
+    if not (registration.account and registration.account.keeps_donations and charge.pot is Pot.PRICE):
+        return 0
+    item = registration.find_item(charge.seat)
+    return charge.amount_minor if item and item.donation and item.kept_minor else 0

@@ -109,17 +109,23 @@ class Standing:
     waiting: int = 0
 
 
+AmountsByRates = tuple[tuple[Rates, int], ...]
+
+
 @dataclass(slots=True)
 class Sales(Standing):
     """The sales of a ticket type or day.
 
-    `returned` counts returned tickets, and `amount_minor` is the total of prices and kept amounts.
+    `returned` counts returned tickets, and `amount_minor` is the total price of those with a seat.
+    `sales_minor` is what the books have, including what was kept of the others.
     """
 
     returned: int = 0
     amount_minor: int = 0
-    by_rates: tuple[tuple[Rates, int], ...] = ()
+    by_rates: AmountsByRates = ()
     """The parts of `amount_minor` by the VAT rates at which they were charged."""
+    sales_minor: int = 0
+    sales_by_rates: AmountsByRates = ()
 
 
 @dataclass(slots=True)

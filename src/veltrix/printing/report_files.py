@@ -184,8 +184,8 @@ def _sheets(report: Report, event: Event, language: str) -> Iterator[xlsx_export
             ticket.unpaid,
             ticket.waiting,
             ticket.returned,
-            ticket.amount_minor,
-            ticket.tax_minor,
+            ticket.sales_minor,
+            ticket.sales_tax_minor,
         ]
         for ticket in report.products
     ]
@@ -199,7 +199,7 @@ def _sheets(report: Report, event: Event, language: str) -> Iterator[xlsx_export
         tickets,
     )
     days = [
-        [day.day, day.places, day.unpaid, day.waiting, day.returned, day.amount_minor] for day in report.days
+        [day.day, day.places, day.unpaid, day.waiting, day.returned, day.sales_minor] for day in report.days
     ]
     yield sheet("days", [Column("day", ColumnType.DAY, translations["day"]), *sales_columns], days)
 

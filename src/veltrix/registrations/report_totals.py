@@ -39,15 +39,15 @@ from veltrix.domain.orders.registration import (
 from veltrix.encoding.encryption import Answer, PersonalData
 from veltrix.encoding.file_answers import shown_answers
 from veltrix.formatting.number_parsing import answer_number
-from veltrix.ports.people_search import Answered, Counts, ReportQuery, Sales, Standing
+from veltrix.ports.people_search import AmountsByRates, Answered, Counts, ReportQuery, Sales, Standing
 
 _QUARTER_HOUR_S: Final = 900
 """Days begin at full quarters of an hour in all time zones."""
 _ANY: Final = ""
 """A wildcard; real keys and answers are never empty. As a question it counts everybody, as an answer
 everybody who answered the question, and as a ticket type all types."""
-_SEATED, _UNPAID, _WAITING, _CANCELLED, _AMOUNT = range(5)
-"""The indexes in a sales row: four ticket counts, and the total of prices and kept amounts.
+_SEATED, _UNPAID, _WAITING, _CANCELLED, _AMOUNT, _SALES = range(6)
+"""The indexes in a sales row: four ticket counts, the price of the seated tickets, and the booked sales.
 
 A ticket's state is the index under which it is counted: `_SEATED`, `_WAITING` or `_CANCELLED`. `_UNPAID`
 counts the seated tickets that are not paid yet.
@@ -105,14 +105,19 @@ class ReportTotals:
             is_admission = item.admits  # whether it admits a person, unlike an add-on
             slot_row = row_key_of(item.slot) if item.slot and item.addon else ""
             sales_row = self._sales.setdefault(
-                (quarter, item.category, slot_row, is_admission, charged_rates(registration, item)), [0] * 5
+                (quarter, item.category, slot_row, is_admission, charged_rates(registration, item)), [0] * 6
             )
-            sales_row[_AMOUNT] += times * amounts[item.number]
+            sales_row[_SALES] += times * (
+                amounts[item.number] - _test_money_minor(registration, item, *_SALES_POTS)
+            )
             if state is None:
                 continue
             sales_row[state] += times
             if state == _SEATED:
                 sales_row[_UNPAID] += times * unpaid
+                sales_row[_AMOUNT] += times * (
+                    item.price_minor - _test_money_minor(registration, item, Pot.PRICE)
+                )
             if state != _CANCELLED and not item.donation:
                 ticket_number = item.number if item.addon is UNSET else item.addon.ticket
                 states_by_ticket.setdefault(ticket_number, []).append((item.category, state))
@@ -155,7 +160,7 @@ class ReportTotals:
             if _ANY in categories or category in categories:
                 day = datetime.fromtimestamp(quarter * _QUARTER_HOUR_S, zone).date().isoformat()
                 # In the totals of all types, add-ons contribute their amount but do not count as tickets.
-                counted = sales_row if is_admission or query.category else [0, 0, 0, 0, sales_row[_AMOUNT]]
+                counted = sales_row if is_admission or query.category else [0, 0, 0, 0, *sales_row[_AMOUNT:]]
                 _add_sales(sales_by_day.setdefault(day, Sales()), counted, rates)
         totals = {False: Standing(), True: Standing()}  # keyed by `per_ticket`
         answers: defaultdict[str, dict[AnswerValue, Standing]] = defaultdict(dict)
@@ -253,7 +258,7 @@ def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
 
 
 def _sales_by_item(registration: Registration) -> Counter[int]:
-    """Return the prices and fees in the order's books by ticket number, less what test money has paid."""
+    """Return the prices and fees in the order's books by ticket number."""
     amounts, account = Counter[int](), registration.account
     if account is UNSET:  # it is free, or was last changed by rules without accounts
         for item in registration.priced_units(with_ended=True):
@@ -263,10 +268,19 @@ def _sales_by_item(registration: Registration) -> Counter[int]:
     for charge in account.charges:
         if charge.pot in _SALES_POTS:
             amounts[charge.seat] += charge.amount_minor
-    for part in account.funds:
-        if part.pot in _SALES_POTS and part.payment in account.test_payments:
-            amounts[part.seat] -= part.amount_minor
     return amounts
+
+
+def _test_money_minor(registration: Registration, ticket: Ticket, *pots: Pot) -> int:
+    """Return what was paid for a ticket and these purposes (`pots`) without real money."""
+    account = registration.account
+    if account is UNSET or not account.test_payments:
+        return 0
+    return sum(
+        part.amount_minor
+        for part in account.funds
+        if part.payment in account.test_payments and part.seat == ticket.number and part.pot in pots
+    )
 
 
 def _add_sales(total: Sales, row: list[int], rates: Rates) -> None:
@@ -275,7 +289,12 @@ def _add_sales(total: Sales, row: list[int], rates: Rates) -> None:
     total.waiting += row[_WAITING]
     total.returned += row[_CANCELLED]
     total.amount_minor += row[_AMOUNT]
-    if row[_AMOUNT]:
-        amounts = Counter(dict(total.by_rates))
-        amounts[rates] += row[_AMOUNT]
-        total.by_rates = tuple(amounts.items())
+    total.sales_minor += row[_SALES]
+    total.by_rates = _with_amount(total.by_rates, rates, row[_AMOUNT])
+    total.sales_by_rates = _with_amount(total.sales_by_rates, rates, row[_SALES])
+
+
+def _with_amount(by_rates: AmountsByRates, rates: Rates, amount_minor: int) -> AmountsByRates:
+    amounts = Counter(dict(by_rates))
+    amounts[rates] += amount_minor
+    return tuple(amounts.items()) if amount_minor else by_rates

@@ -32,7 +32,16 @@ CATEGORY_PARAM: Final = QueryParam(
     {"type": "string"},
 )
 _ZERO_COUNTS: Final = Standing()
-_SUMMED_FIELDS: Final = ("places", "unpaid", "waiting", "returned", "amount_minor", "tax_minor")
+_SUMMED_FIELDS: Final = (
+    "places",
+    "unpaid",
+    "waiting",
+    "returned",
+    "amount_minor",
+    "tax_minor",
+    "sales_minor",
+    "sales_tax_minor",
+)
 
 
 class People(msgspec.Struct):
@@ -45,14 +54,16 @@ class People(msgspec.Struct):
 
 
 class TicketSales(People):
-    """The sales of a ticket or add-on. `returned` were cancelled. `amount_minor` is the price of those with a
-    seat plus what was kept of the others, in minor units, including `tax_minor` of tax."""
+    """The sales of a ticket or add-on. `returned` were cancelled. Those with a seat cost `amount_minor` in
+    total, in minor units, including `tax_minor` of tax."""
 
     category: str
     label: str
     returned: int
     amount_minor: int
     tax_minor: int
+    sales_minor: int
+    sales_tax_minor: int
 
 
 class DaySales(People):
@@ -61,6 +72,7 @@ class DaySales(People):
     day: str
     returned: int
     amount_minor: int
+    sales_minor: int
 
 
 class AnswerTotal(People):
@@ -146,7 +158,7 @@ class ReportOperations:
                 for ticket_type in event.spec.categories
             ],
             days=[
-                DaySales(*_head_counts(sales), day, sales.returned, sales.amount_minor)
+                DaySales(*_head_counts(sales), day, sales.returned, sales.amount_minor, sales.sales_minor)
                 for day, sales in counts.days.items()
             ],
             questions=[
@@ -198,13 +210,19 @@ def _earliest_step(spec: EventSpec, step: TicketType) -> str:
 
 
 def _sales_of(event: Event, ticket_type: TicketType, sales: Sales, label: str) -> TicketSales:
+    tax_minor, sales_tax_minor = (
+        sum(_tax_of(type_as_sold(event, ticket_type, rates), minor) for rates, minor in by_rates)
+        for by_rates in (sales.by_rates, sales.sales_by_rates)
+    )
     return TicketSales(
         *_head_counts(sales),
         ticket_type.key,
         label,
         sales.returned,
         sales.amount_minor,
-        sum(_tax_of(type_as_sold(event, ticket_type, rates), minor) for rates, minor in sales.by_rates),
+        tax_minor,
+        sales.sales_minor,
+        sales_tax_minor,
     )
 
 

@@ -141,9 +141,20 @@ async def test_the_report_has_what_a_cancelled_order_leaves():
         await event.cancel_as_attendee(order)
         lines = (await event.call("GET", "/report?consistency=strong"))["products"]
         sales = {
-            line["label"]: (line["amount_minor"], line["tax_minor"]) for line in lines if line["returned"]
+            line["label"]: (line["sales_minor"], line["sales_tax_minor"])
+            for line in lines
+            if line["returned"]
         }
         assert sales == {"Regular": (2000, 400), "Gift": (1250, 0)}
+        assert not any(line["amount_minor"] or line["tax_minor"] for line in lines)
+
+
+async def test_the_mail_of_a_cancelled_order_tells_the_fee_from_the_donation():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        order = await buy(event, TICKET, GIFT)
+        sent = await mails_after(harness, event.cancel_as_attendee(order))
+        assert "Fee: €20" in sent["ada"] and "Donation: €12.50" in sent["ada"]
 
 
 async def test_the_organizer_keeps_a_donation_as_a_donation_and_can_still_refund_it():

@@ -93,6 +93,20 @@ async def test_a_cancelled_slot_gives_one_mail_with_the_note_and_a_way_on(others
         assert "has cancelled this time slot" in page and escape(note) in page
 
 
+async def test_a_cancelled_slot_ends_an_unpaid_donation_and_leads_to_the_dates_of_its_series():
+    async with event_with_mail(**ROOMS) as harness:
+        platform, event = harness.platform, EventClient(harness.platform, harness.event)
+        await create_weekly_series(platform, event=event.id, rule="FREQ=WEEKLY;COUNT=2", open=True)
+        order = await event.order("Ada", [*[IN_VAULT] * 3, GIFT])
+        sent = await mails_after(
+            harness, event.call("POST", "/slots/cancel", slots=["vault/1"], note="Flood.")
+        )
+        assert (await event.read(order))["status"] == "cancelled" and "Flood." in sent["ada"]
+        url = sent["ada"].partition("Book another time: ")[2].split()[0]
+        page = await platform.public.get(url[url.index("/e/") :], follow_redirects=True)
+        assert page.is_success and "11 Oct" in words(page.text)
+
+
 async def test_waiting_people_get_one_mail_with_the_note_of_their_own_slot():
     tour = programme_item("tour", "19:00", "meal", capacity=1)
     async with event_with_mail(**GALA | {"programme": [tour], "waitlist": {"size": 9}}) as harness:

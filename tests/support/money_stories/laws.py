@@ -515,7 +515,7 @@ async def sales_equal_money_kept(player: Player) -> AsyncIterator[Violation]:
         symptom = "sales are too low" if sum(sales.values()) < kept else "sales are too high"
         yield Violation(Law.SALES, symptom, f"{kept} was kept; the sales are {sales}")
     reports = [await player.read(f"/v1/events/{each.id}/report?consistency=strong") for each in player.events]
-    reported = sum(line["amount_minor"] for report in reports for line in report["products"])
+    reported = sum(line["sales_minor"] for report in reports for line in report["products"])
     if reported != sum(sales.values()):
         yield Violation(Law.SALES, "the reports differ from the books", f"{reported}; the sales are {sales}")
     for violation in _rates_equal_the_journals(player.snapshot, books.values()):

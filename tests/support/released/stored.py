@@ -309,11 +309,6 @@ CORRECTED = [
         "Tour (Tue 10\N{NO-BREAK SPACE}Jun, 11:00 to 12:30, Gate)",
     ),
     ExpectedChange(
-        "The report left out what was kept of cancelled tickets.",
-        r"/v1/events/\w+/report\b.*",
-        r"(tickets|products|days)\[\]\.(amount|tax)_minor",
-    ),
-    ExpectedChange(
         "The readable export counted a table for two as two tables.",
         r"/v1/(events|series)/\w+/export\b.*",
         r"Sheet1\[\]\.Tickets",

@@ -239,7 +239,7 @@ MAY_DIFFER = (
     ),
     ExpectedChange(
         "Donations are paid, without VAT.",
-        field=r".*\.(taxes\w*\[\]|payments\.(received|registrations|payers)).*",
+        field=r".*\.(taxes\w*\[\]|payments\.(received|registrations|payers|returnable_minor)).*",
     ),
     ExpectedChange(
         "Donors' orders are orders.",

@@ -83,7 +83,8 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     grant_paid_addons(context, after)
     # The fact records one reason for the cancellation. If several apply, the last one below wins.
     reason = DATE_CHANGED if body.moved else INVITATION_DECLINED if body.declines else None
-    reason = called_off_reason(context.event.spec, registration, verdict.numbers) or reason
+    places = {item.number for item in verdict.items if not item.donation and context.has(Fix.ONE_NOTICE)}
+    reason = called_off_reason(context.event.spec, registration, places or verdict.numbers) or reason
     if body.suspicious:  # one of many unpaid orders from the same network or mailbox
         reason = SUSPICIOUS
         _mark_suspicious(after)

@@ -519,9 +519,7 @@ class PreparedTemplate:
 
     def _slot_values(self, variant: Variant) -> dict[str, str | bool]:
         event = self._event
-        page = (
-            f"{quote(event.organizer, safe='')}/{event.spec.slug}/dates" if event.spec.is_date else event.id
-        )
+        page = f"{quote(event.organizer, safe='')}/{event.spec.series.id}" if event.spec.series else event.id
         return {
             "other_times": f"{self._sender.base_url}/e/{page}" if variant.books_again else "",
             "slot_cancelled": variant.slot_cancelled,

@@ -165,10 +165,12 @@ class Balance(NamedTuple):
         }
         if self.pays_together:
             return history
-        is_only_fee = statement.fee_minor == statement.total_minor
+        total_minor = statement.total_minor - statement.kept_donation_minor
+        is_only_fee = statement.fee_minor == total_minor
         return {
-            self.fee_label if is_only_fee else "total": statement.total_minor,
+            self.fee_label if is_only_fee else "total": total_minor,
             "kept_part": 0 if is_only_fee else statement.fee_minor,
+            "donation": statement.kept_donation_minor,
             **history,
             "refund": 0 if self.hides_refunds else statement.owed_minor + statement.sending_minor,
             "undecided": 0 if self.hides_refunds else statement.undecided_minor,

@@ -22,6 +22,7 @@ from veltrix.domain.accounts.account import Pot
 from veltrix.domain.commands import Cancel, CancelDay, ChangeEvent
 from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.events.programme import ProgrammeItem
+from veltrix.domain.money.returns import donated_minor
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.events import finished_refusal
@@ -232,9 +233,9 @@ class SlotOperations:
             return Step.DONE
         at_once = await self._system_commands.can_decide(cached_event, Cancel("", together=(1,)))
         cancellations = [
-            (registration, command if at_once else replace(command, together=UNSET))
+            (registration, command)
             for registration in page
-            if (command := _next_cancel_command(event.spec, registration))
+            if (command := _next_cancel_command(event.spec, registration, at_once=at_once))
         ]
         for registration, command in cancellations:  # check the version: the holder may be swapping slots
             decided = await submit(
@@ -263,16 +264,21 @@ def _with_closed_slots(item: ProgrammeItem, keys: Collection[str]) -> ProgrammeI
     return replace(item, slots=replace(row, closed=closed))
 
 
-def _next_cancel_command(spec: EventSpec, registration: Registration) -> Cancel | None:
-    """Return the next command that takes the registration out of cancelled slots and days, if any."""
+def _next_cancel_command(spec: EventSpec, registration: Registration, *, at_once: bool) -> Cancel | None:
+    """Return the next command that takes the registration out of cancelled slots and days, if any.
+
+    A paid donation stays. Rules before 15 cannot cancel several items `at_once`.
+    """
     numbers = tickets_in_slots(registration, closed_slots(spec, registration))
     numbers |= tickets_on_cancelled_days(spec, registration)
     if not numbers:
         return None
-    if len(numbers) == len(registration.places()) and not registration.donations():
+    donations = registration.donations()
+    is_unpaid = all(item.price_minor for item in donations) and not donated_minor(registration)
+    if len(numbers) == len(registration.places()) and (not donations or (at_once and is_unpaid)):
         return Cancel(registration.id)
     first, *others = sorted(numbers)
-    return Cancel(registration.id, first, together=tuple(others) or UNSET)
+    return Cancel(registration.id, first, together=tuple(others) if others and at_once else UNSET)
 
 
 def _bookings(
