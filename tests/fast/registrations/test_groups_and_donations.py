@@ -218,7 +218,8 @@ async def test_a_donation_changes_neither_the_numbers_nor_the_count_of_tickets()
         for dialog in ("", "/change", "/offer"):
             text = words(await fetch_html(platform, page + dialog))
             assert set(re.findall(r"Ticket (\d)", text)) == {"1", "2"}
-        assert "Give back 2 tickets" in words(await fetch_html(platform, f"{page}/cancel"))
+        choices = words(await fetch_html(platform, f"{page}/cancel"))
+        assert "Gift · 2 × Std" in choices and "3 tickets" not in choices
 
 
 async def test_a_buyer_of_several_tables_sees_which_table_is_given_back():

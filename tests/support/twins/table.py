@@ -30,7 +30,10 @@ class Twin:
 
 TWINS = {
     "donation": Twin(
-        donation.WithDonations, (81005, 81002, 81003, 152201), donation.MAY_DIFFER, donation.WithoutDonations
+        donation.WithDonations,
+        (81005, 81002, 81003, 152201, 152207),
+        donation.MAY_DIFFER,
+        donation.WithoutDonations,
     ),
     "restart": Twin(
         Restarting,

@@ -160,13 +160,16 @@ def _normalize_addon_filter(event: EventOut, selection: Fields) -> Fields:
 
 
 def _best_sellers(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[tuple[str, int, Fields]]:
-    """Return the label, count and filter of the most sold ticket types, if the event has several."""
+    """Return the label, count and filter of the most sold ticket types and donations, if there are several."""
     shortcuts = []
     for keys, title in ticket_type_filters(visitor, event).items():
         sold = sum(row.taken for row in totals.tickets if row.category in keys.split(","))
         shortcuts.append((title, sold, {"status": "confirmed,held", "category": keys}))
     shortcuts.sort(key=lambda shortcut: -shortcut[1])
-    return shortcuts[:_TICKETS_SHOWN] if len(shortcuts) > 1 else []
+    donation_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.is_donation}
+    donations = [shortcut for shortcut in shortcuts if shortcut[2]["category"] in donation_keys]
+    tickets = [shortcut for shortcut in shortcuts if shortcut not in donations]
+    return tickets[:_TICKETS_SHOWN] + donations[:_TICKETS_SHOWN] if len(shortcuts) > 1 else []
 
 
 def shortcuts_of(

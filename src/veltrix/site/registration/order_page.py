@@ -448,7 +448,7 @@ class OrderPageBuilder:
         count = _ticket_count(self._active_tickets)
         has_donation = count < len(self._active_tickets)
         label = text["your_order" if has_donation else "all_tickets"]
-        detail = _joined(*dict.fromkeys(item.title for item in self._active_tickets)) if has_donation else ""
+        detail = self._card_labels(self._active_tickets)[0] if has_donation else ""
         if len(self._active_tickets) == 1:
             label = self._display_name(self._active_tickets[0])
             detail = self._active_tickets[0].included
