@@ -11,6 +11,7 @@ from tests.support.invoices.business import SELLER, TAXED_EVENT, register_buyer,
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import restorable_shop
 from tests.support.platform import order_body
+from tests.support.rescheduling import move_clock_to_utc
 from tests.support.series.priced_dates import TIMES
 from tests.support.series.series import create_weekly_series, fetch_dates
 
@@ -164,3 +165,36 @@ async def test_the_choice_reaches_later_dates_and_passes(keeps_sold, tax_minor):
         for event in (later, sale["event"]):
             assert (await platform.ledger.event(event)).event.spec.categories[0].tax_bp == 700
             assert await reported_tax(platform, event) == tax_minor
+
+
+@pytest.mark.parametrize("is_series", [False, True])
+async def test_a_correction_to_the_same_rate_names_the_steps_that_work(is_series):
+    async with running_console() as (platform, _, sign_in):
+        event = edited = await platform.open_event(**TIMES, **TAXED_EVENT)
+        if is_series:
+            edited = await create_weekly_series(platform, event=event)
+            event = (await fetch_dates(platform, edited))[-1]["event"]
+        await register_buyer(platform, event)
+        owner = await sign_in()
+
+        async def save(percent, *, keeps_sold):
+            await owner.open(f"/console/events/{edited}/vat")
+            page = await owner.send({"percent": percent, "keep_sold_vat": "1" if keeps_sold else ""})
+            await asyncio.sleep(30)
+            return "no ticket was corrected" in page, await reported_tax(platform, event)
+
+        assert await save("7", keeps_sold=True) == (False, 1900)
+        assert await save("7", keeps_sold=False) == (True, 1900)
+        assert await save("19", keeps_sold=True) == (False, 1900)
+        assert await save("7", keeps_sold=False) == (False, 779)
+
+
+async def test_an_event_that_is_over_has_no_vat_form():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**TIMES, **TAXED_EVENT)
+        await move_clock_to_utc("2031-03-22T10:00")
+        owner = await sign_in()
+        page = await owner.open(f"/console/events/{event}/vat")
+        assert "keeps its VAT" in page and 'name="percent"' not in page
+        refusal = await owner.send({"percent": "7", "key": "a-form-that-was-left-open"})
+        assert (owner.page.status_code, refusal.count("The event is over.")) == (409, 1)

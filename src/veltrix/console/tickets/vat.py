@@ -54,6 +54,12 @@ class VatPages:
             faults = {error_field: visitor.text["faulty"]["needed"]}
             return await _page(visitor, event, fields, invalid_body(), faults)
         patch = {"categories": ticket_types_with_vat(event, rate)} | sold_vat_choice(fields)
+        is_unchanged = error_field == "percent" and patch["categories"] == list(
+            msgspec.to_builtins(event.categories)
+        )
+        if is_unchanged and fields.get("keep_sold_vat") == "":
+            # Only a new rate corrects sales: the choice is preselected, and a correction mails invoices.
+            return await _page(visitor, event, fields, notice=visitor.text["tickets"]["vat_unchanged"])
         try:
             if details and error_field == "exempt":
                 await save_exemption_reason(visitor, details, fields["exempt"])
@@ -179,6 +185,7 @@ async def _page(
     fields: Fields,
     problem: Problem | None = None,
     faults: dict[str, str] | None = None,
+    notice: str = "",
 ) -> HttpResponse:
     return visitor.page(
         "vat.html",
@@ -187,6 +194,7 @@ async def _page(
         back=_return_url(visitor, event),
         fields=fields,
         faults=faults or {},
+        notice=notice,
         own_rates=[text_of(ticket.last.title, visitor) for ticket in types_with_other_vat(event)],
         sold_options=await _sold_options(
             visitor, event, {kind.key for kind in event.categories if not kind.is_donation}
