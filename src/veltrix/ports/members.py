@@ -54,8 +54,8 @@ class Session:
     created_ms: int
     seen_ms: int
     agent: str = ""
-    sponsors: tuple[str, ...] = ()
-    """The ids of the owners whose sign-in links led to this session."""
+    sponsors: tuple[str, ...] | None = ()
+    """The ids of the owners whose sign-in links led to this session. None if it began before 1.2.0."""
 
 
 class Members(Protocol):

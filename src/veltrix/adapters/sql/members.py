@@ -21,6 +21,8 @@ VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (id) DO UPDATE SET
 """
 _SIGN_IN: Final = "SELECT token, member, expires_ms FROM registration.sign_ins"
 _ADD_SIGN_IN: Final = "INSERT INTO registration.sign_ins (token, member, expires_ms) VALUES ($1, $2, $3)"
+_NO_SPONSORS: Final = "-"
+"""Differs from the empty default, which the sessions of earlier releases have."""
 _SESSION: Final = "SELECT token, member, created_ms, seen_ms, agent, sponsors FROM registration.sessions"
 _ADD_SESSION: Final = """
 INSERT INTO registration.sessions (token, member, created_ms, seen_ms, agent, sponsors)
@@ -79,7 +81,8 @@ class SqlMembers:
 
     async def add_session(self, session: Session) -> None:
         row = (session.token, session.member, session.created_ms, session.seen_ms, session.agent)
-        await self._tables.write(_ADD_SESSION, *row, " ".join(session.sponsors))
+        sponsors = "" if session.sponsors is None else " ".join(session.sponsors) or _NO_SPONSORS
+        await self._tables.write(_ADD_SESSION, *row, sponsors)
 
     async def session(self, token: str) -> Session | None:
         rows = await self._tables.read(f"{_SESSION} WHERE token = $1", token)
@@ -108,4 +111,5 @@ def _member(row: Any) -> Member:
 
 def _session(row: Any) -> Session:
     token, member, created_ms, seen_ms, agent, sponsors = row
-    return Session(token, member, created_ms, seen_ms, agent, tuple(sponsors.split()))
+    sponsor_ids = tuple(sponsors.removeprefix(_NO_SPONSORS).split()) if sponsors else None
+    return Session(token, member, created_ms, seen_ms, agent, sponsor_ids)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Literal, NamedTuple
@@ -12,6 +13,7 @@ from veltrix.console.access.identities import Identities, LinkedAccount
 from veltrix.console.access.member_operations import MemberOut, MemberPage
 from veltrix.console.access.passkeys import Passkey, Passkeys
 from veltrix.console.common.api import MemberApi
+from veltrix.console.common.sessions import SignIns
 from veltrix.door.access import DoorLinkList
 from veltrix.messaging.webhook_endpoints import EndpointPage
 from veltrix.organizers.api_keys import ApiKeyOut, ApiKeyPage
@@ -22,7 +24,7 @@ from veltrix.site.event.event_previews import PreviewOut
 
 
 class RemainingAccess(NamedTuple):
-    kind: Literal["key", "link", "preview", "webhook", "passkey", "identity"] | Role
+    kind: Literal["key", "link", "preview", "webhook", "passkey", "identity", "session"] | Role
     """A role stands for another member's account."""
     path: str
     """The resource's path in the API. A credential has its kind and id instead."""
@@ -33,10 +35,20 @@ class RemainingAccess(NamedTuple):
     sponsors: Sequence[str] = ()
     remove: Callable[[], Awaitable[None]] | None = None
     """Removes a credential, which the API does not offer."""
+    is_unused: bool = False
+    """Whether an account has no session, passkey or linked account, like an unaccepted invitation."""
+
+    @property
+    def fingerprint(self) -> str:
+        """A short name, with which the review's form remembers what it listed."""
+        return hashlib.blake2b(self.path.encode(), digest_size=6).hexdigest()
 
     def is_preselected(self, member_id: str, reviewer_id: str) -> bool:
-        """Select what the member may have made, except accounts and the reviewer's own ways to sign in."""
-        if isinstance(self.kind, Role) or (self.remove and self.created_by == reviewer_id):
+        """Select what the member may have made, except accounts in use and the reviewer's credentials."""
+        if self.kind == "session":
+            return True
+        is_used_account = isinstance(self.kind, Role) and not self.is_unused
+        if is_used_account or (self.remove and self.created_by == reviewer_id):
             return False
         return member_id in (self.created_by, *self.sponsors)
 
@@ -85,8 +97,23 @@ async def remaining_access(
             if creators & {access.created_by, *access.sponsors} or (has_managed and access.kind != "key")
         ),
         *(access for access in credentials if creators.intersection(access.sponsors)),
-        *map(_account, invitees),
+        *(_account(invitee, credentials) for invitee in invitees),
     ]
+
+
+async def untraced_sessions(
+    members: Sequence[Member], sign_ins: SignIns, own_session: str
+) -> list[RemainingAccess]:
+    """Return the sessions that may have begun with any owner's link, except the reviewer's current one."""
+    found = []
+    for member in members:
+        profile = sign_ins.profile(member)
+        name = profile.name or profile.email
+        for session in await sign_ins.sessions(member.id):
+            if session.sponsors is None and session.token != own_session:
+                end = partial(sign_ins.members.end_session, session.token)
+                found.append(RemainingAccess("session", f"session/{session.token}", name, UNSET, remove=end))
+    return found
 
 
 async def credentials_of(
@@ -127,10 +154,15 @@ def _invitees(inviters: set[str | UnsetType], team: list[MemberOut]) -> list[Mem
     return invitees
 
 
-def _account(member: MemberOut) -> RemainingAccess:
+def _account(member: MemberOut, credentials: list[RemainingAccess]) -> RemainingAccess:
     label = " · ".join(filter(None, (member.name, member.email)))
     return RemainingAccess(
-        member.role, f"/v1/members/{member.id}", label, member.created_by, sponsors=member.sponsors or ()
+        member.role,
+        f"/v1/members/{member.id}",
+        label,
+        member.created_by,
+        sponsors=member.sponsors or (),
+        is_unused=not member.seen_at and all(access.created_by != member.id for access in credentials),
     )
 
 

@@ -17,7 +17,12 @@ from msgspec import UNSET, UnsetType
 from veltrix.console.access.identities import Identities
 from veltrix.console.access.member_operations import MemberOut, MemberPage, SignInLink
 from veltrix.console.access.passkeys import Passkeys
-from veltrix.console.access.remaining_access import RemainingAccess, credentials_of, remaining_access
+from veltrix.console.access.remaining_access import (
+    RemainingAccess,
+    credentials_of,
+    remaining_access,
+    untraced_sessions,
+)
 from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import text_of
 from veltrix.console.common.member_events import menu_events, older_events_link
@@ -102,14 +107,11 @@ class TeamPages:
             if action == "link":
                 link = await visitor.api.call(SignInLink, "POST", f"{path}/links")
                 return visitor.page("sign_in_link.html", link=link, mailed=False)
-            team = await self.console.sign_ins.members.members(visitor.member.organizer)
-            others = [other for other in team if other.id != member.id]
-            credentials = await credentials_of(others, self._passkeys, self._identities)
-            remaining = await remaining_access(
-                visitor.api, visitor.member.id, member, role, events, credentials
-            )
-            signed_out = [] if role == Role.OWNER else await self._sponsored_by(member, others)
-            if (action == "remove" or remaining or signed_out) and not has_confirmed(fields):
+            remaining = await self._remaining_access(visitor, member, role, events)
+            signed_out = [] if role == Role.OWNER else await self._sponsored_by(visitor, member)
+            # The review is repeated only once, so that the member cannot stall it by creating keys.
+            is_outdated = fields.get("sure") != "again" and _unlisted(remaining, fields)
+            if is_outdated or ((action == "remove" or remaining or signed_out) and not has_confirmed(fields)):
                 return await _review_access(visitor, member, fields, remaining, signed_out)
             if action == "remove":
                 await visitor.api.delete(path)
@@ -125,15 +127,32 @@ class TeamPages:
         for access in remaining:
             if fields.get(access.path):
                 await access.revoke(visitor.api)
+        # Look again, because the member could act until now.
+        for access in _unlisted(await self._remaining_access(visitor, member, role, events), fields):
+            await access.revoke(visitor.api)
         return visitor.redirect("/console/team", "member_removed" if action else "saved")
 
-    async def _sponsored_by(self, owner: MemberOut, others: list[Member]) -> list[Profile]:
+    async def _colleagues(self, visitor: Visitor, member: MemberOut) -> list[Member]:
+        team = await self.console.sign_ins.members.members(visitor.member.organizer)
+        return [other for other in team if other.id != member.id]
+
+    async def _remaining_access(
+        self, visitor: Visitor, member: MemberOut, role: str, events: list[str]
+    ) -> list[RemainingAccess]:
+        others = await self._colleagues(visitor, member)
+        credentials = await credentials_of(others, self._passkeys, self._identities)
+        remaining = await remaining_access(visitor.api, visitor.member.id, member, role, events, credentials)
+        if member.role is Role.OWNER and role != Role.OWNER:
+            remaining += await untraced_sessions(others, self.console.sign_ins, visitor.visit.session)
+        return remaining
+
+    async def _sponsored_by(self, visitor: Visitor, owner: MemberOut) -> list[Profile]:
         """Return the members who have a session that depends on this owner."""
         sign_ins = self.console.sign_ins
         return [
             sign_ins.profile(other)
-            for other in others
-            if any(owner.id in session.sponsors for session in await sign_ins.sessions(other.id))
+            for other in await self._colleagues(visitor, owner)
+            if any(owner.id in (session.sponsors or ()) for session in await sign_ins.sessions(other.id))
         ]
 
     @console_page("GET", "/keys", "keys", Scope.ADMIN)
@@ -167,6 +186,14 @@ class TeamPages:
             return _key_form(visitor, fields, problem)
 
 
+def _unlisted(remaining: list[RemainingAccess], fields: Fields) -> list[RemainingAccess]:
+    """Return what has appeared since the submitted review was shown."""
+    if "listed" not in fields:
+        return []
+    listed = set(fields["listed"].split())
+    return [access for access in remaining if access.fingerprint not in listed]
+
+
 async def _review_access(
     visitor: Visitor,
     member: MemberOut,
@@ -175,12 +202,18 @@ async def _review_access(
     signed_out: list[Profile],
 ) -> HttpResponse:
     """Ask to confirm a removal or demotion, and what to revoke with it."""
+    is_repeated = has_confirmed(fields)
+    new = _unlisted(remaining, fields) if is_repeated else remaining
+    paths = {access.path for access in remaining}
+    selected = {access.path for access in new if access.is_preselected(member.id, visitor.member.id)}
     return visitor.page(
         "remaining_access.html",
         shown=member,
-        reviewer_id=visitor.member.id,
+        is_repeated=is_repeated,
+        listed=" ".join(access.fingerprint for access in remaining),
+        selected=selected | paths.intersection(fields),
         is_removal=fields.get("action") == "remove",
-        sent=fields,
+        sent={name: value for name, value in fields.items() if name not in paths},
         signed_out=[profile.name or profile.email for profile in signed_out],
         ends_own_session=member.id in visitor.visit.sponsors,
         remaining=[(access, await _find_event(visitor, access.event)) for access in remaining],

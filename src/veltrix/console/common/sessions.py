@@ -247,7 +247,7 @@ class SignIns:
         now_ms = self._clock.now_ms()
         if session.seen_ms + _LAST_SEEN_INTERVAL_MS <= now_ms:
             await self.members.seen(session.token, now_ms)
-        return Visit(member, token, session.sponsors)
+        return Visit(member, token, session.sponsors or ())
 
     async def session_member(self, session: str) -> Member | None:
         """Return the member of the session with this token hash, or None if the session has ended."""
@@ -260,7 +260,8 @@ class SignIns:
 
     async def _is_valid(self, session: Session) -> bool:
         is_recent = session.seen_ms + _SESSION_LIFETIME_MS > self._clock.now_ms()
-        return is_recent and await self.owners_among(session.sponsors) == session.sponsors
+        sponsors = session.sponsors or ()
+        return is_recent and await self.owners_among(sponsors) == sponsors
 
     async def with_occurrence_access(self, member: Member) -> Member:
         """Return the member with the events of each permitted series added to `events`.

@@ -1,6 +1,7 @@
 """Removing or demoting a member shows what the member could still use, and revokes the selection."""
 
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -21,7 +22,7 @@ def checkboxes(page):
     """Return whether each listed resource is preselected, by its path."""
     return {
         match[1]: "checked" in match[0]
-        for match in re.finditer(r'<input[^>]*name="((?:/v1|passkey)/[^"]*)"[^>]*>', page)
+        for match in re.finditer(r'<input[^>]*name="((?:/v1|passkey|session)/[^"]*)"[^>]*>', page)
     }
 
 
@@ -114,17 +115,22 @@ async def test_limiting_events_is_reviewed_and_a_promotion_is_not():
         assert (changed.role, changed.events) == (Role.MANAGER, (event,))
 
 
-async def test_an_account_that_the_member_added_is_offered_but_not_selected():
+@pytest.mark.parametrize("has_joined", [True, False])
+async def test_an_account_that_the_member_added_is_selected_until_somebody_joins(has_joined):
     async with running_console() as (platform, sign_ins, sign_in):
         secret, _ = await create_key(await sign_in(), "Laptop")
         (member,) = await sign_ins.members.members("acme")
         owner = await sign_in()
         body = {"name": "Spare", "role": "owner", "email": "spare@example.org"}
         spare = (await post(platform, secret, "/v1/members", body))["member"]["id"]
+        if has_joined:
+            await sign_ins.start_session(await sign_ins.members.member(spare), "")
         key = (await platform.organizer.post("/v1/keys", json={"scopes": ["read"]})).json()["key"]["id"]
         await platform.service.foundation.creators.add(key_of(await sign_ins.members.member(spare)), key)
         listed = await ask(owner, member, {"action": "remove"})
-        assert {path: listed[path] for path in listed if "members" in path} == {f"/v1/members/{spare}": False}
+        assert {path: listed[path] for path in listed if "members" in path} == {
+            f"/v1/members/{spare}": not has_joined
+        }
         assert listed[f"/v1/keys/{key}"] is False
         assert "Owner · Spare · spare@example.org" in owner.page.text
         await owner.send({f"/v1/members/{spare}": "1"})
@@ -264,7 +270,11 @@ async def test_the_review_lists_what_was_made_in_those_sessions():
         listed = await ask(staying, leaver, {"action": "remove"})
         assert listed.keys() >= {key, f"/v1/keys/{second['id']}", f"/v1/members/{spare['id']}"}
         assert own_key not in listed
-        assert {path for path in listed if listed[path]} == {key, f"/v1/keys/{second['id']}"}
+        assert {path for path in listed if listed[path]} == {
+            key,
+            f"/v1/keys/{second['id']}",
+            f"/v1/members/{spare['id']}",
+        }
         await staying.send({path: "1" for path in listed if listed[path]})
         keys = await staying.open("/console/keys")
         assert "Website" in keys and "Laptop" not in keys
@@ -302,3 +312,48 @@ async def test_a_successor_is_warned_before_ending_their_own_session():
         assert "this browser" in successor.page.text
         await successor.send({})
         assert successor.page.url.path == "/console/sign-in"
+
+
+@pytest.mark.parametrize("change", [{"action": "remove"}, {"role": "manager"}])
+async def test_sessions_of_unknown_origin_are_selected_except_the_current_one(change):
+    async with running_console() as (platform, sign_ins, sign_in):
+        leaving, leaver, staying, colleague = await two_owners(sign_ins, sign_in)
+        laptop = await borrow(platform, leaving, colleague)
+        for session in await sign_ins.sessions(colleague.id):
+            await sign_ins.members.end_session(session.token)
+            await sign_ins.members.add_session(replace(session, sponsors=None))
+        newcomer = await sign_in()
+        assert await is_signed_in(laptop)
+        listed = await ask(staying, leaver, change)
+        await staying.send({path: "1" for path in listed if listed[path]})
+        assert [await is_signed_in(browser) for browser in (laptop, staying, newcomer)] == [False, True, True]
+
+
+async def test_keys_created_during_the_review_are_shown_once_and_then_revoked():
+    async with running_console() as (_, sign_ins, sign_in):
+        leaving, leaver, staying, _ = await two_owners(sign_ins, sign_in)
+        _, kept = await create_key(leaving, "Website")
+        _, early = await create_key(leaving, "Laptop 1")
+        await ask(staying, leaver, {"action": "remove"})
+        _, late = await create_key(leaving, "Laptop 2")
+        fields = staying.hidden_fields() | {early: "1"}
+        staying.page = await staying.client.post(staying.page.url, data=fields)
+        listed = checkboxes(staying.page.text)
+        assert (listed[kept], listed[early], listed[late]) == (False, True, True)
+        assert early not in staying.hidden_fields()
+        await create_key(leaving, "Laptop 3")
+        await staying.send({early: "1", late: "1"})
+        assert not staying.confirmation and await sign_ins.members.member(leaver.id) is None
+        keys = await staying.open("/console/keys")
+        assert "Website" in keys and "Laptop" not in keys
+
+
+async def test_the_list_of_keys_revokes_a_key_after_a_confirmation():
+    async with running_console() as (platform, _, sign_in):
+        owner = await sign_in()
+        secret, path = await create_key(owner, "Laptop")
+        key_id = path.rpartition("/")[2]
+        assert key_id in await owner.open("/console/keys")
+        assert key_id not in await owner.send({"action": "revoke", "key": key_id})
+        assert owner.confirmation
+        assert (await platform.client().get("/v1/members", headers=bearer(secret))).status_code == 401
