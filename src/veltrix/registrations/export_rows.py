@@ -18,6 +18,7 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.formatting.seat_labels import reserved_seats_label
 from veltrix.formatting.slot_labels import ticket_kind_label
+from veltrix.registrations.metadata import exported_metadata
 from veltrix.schemas.answer_labels import format_answer, labels_for_answers
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
 from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
@@ -244,7 +245,7 @@ def _key_column(heading: str, name: str) -> tuple[Column, _CellGetter]:
 
 
 def _metadata_cell(key: str) -> _CellGetter:
-    return lambda row: (row.registration.metadata or {}).get(key)
+    return lambda row: exported_metadata(row.registration).get(key)
 
 
 def _balance_cell(value: Callable[[BalanceOut], Any]) -> _CellGetter:

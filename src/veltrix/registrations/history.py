@@ -186,6 +186,7 @@ class History(msgspec.Struct):
 
     items: list[HistoryEntry]
     next_cursor: str | None = None
+    bought_with: str | UnsetType = UNSET
 
 
 class HistoryOperations:
@@ -247,7 +248,24 @@ class HistoryOperations:
             *(_account_entry(at_ms, entered) for at_ms, entered in refund_accounts if entered.paid_from),
         ]
         timeline.sort(key=lambda timed: timed[0], reverse=True)
-        return History([entry for _, entry in timeline[: limits.HISTORY_MAX_ROWS]])
+        history = History([entry for _, entry in timeline[: limits.HISTORY_MAX_ROWS]])
+        if any(ticket.arranged for ticket in registration.seats):  # no payment names the payer
+            for _ in range(limits.PASSED_ON_FOLLOWED):
+                if (giver := await self._find_giver(registration)) is None:
+                    break
+                history.bought_with, registration = giver.id, giver
+        return history
+
+    async def _find_giver(self, registration: Registration) -> Registration | None:
+        """Return the registration from which this one was split off by a transfer."""
+        facts = await facts_about(self._queries, registration)
+        earliest = next((each.fact.previous for each in facts if each.fact.previous), registration)
+        async for decision, numbered in history_of(self._queries, registration.event, earliest.person):
+            # The transfer's subject is the new registration, while its fact is about the giver's.
+            giver = numbered.fact.registration if numbered else None
+            if giver and decision.subject == registration.id != giver.id:
+                return giver
+        return None
 
     async def _load_deliveries(self, registration: Registration) -> list[Delivery]:
         """Return the deliveries of all notices about a registration: mails and webhooks."""

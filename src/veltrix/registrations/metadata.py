@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from veltrix.domain.commands import Actor
+from veltrix.domain.orders.registration import Arrangement, Source
 from veltrix.encoding.encryption import Person
 from veltrix.schemas.registration_requests import escape_pointer
+from veltrix.schemas.registration_responses import RegistrationOut
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY
 from veltrix.web.problems import FieldFault
 
@@ -35,3 +37,25 @@ def write_metadata(person: Person, changes: Mapping[str, str | None], author: Ac
             values[key], authors[key] = value, author
     person.metadata, person.metadata_authors = values, authors
     return faults
+
+
+def organizers_metadata(registration: RegistrationOut) -> dict[str, str]:
+    """Return the metadata that the organizer wrote.
+
+    A key from before 1.2.0 has no author. It counts only if the order was imported or paid elsewhere.
+    """
+    authors = registration.metadata_authors or {}
+    is_from_elsewhere = registration.source == Source.IMPORT or any(
+        ticket.arrangement is Arrangement.PAID_ELSEWHERE for ticket in registration.seats
+    )
+    return {
+        key: value
+        for key, value in (registration.metadata or {}).items()
+        if (authors[key] is Actor.ORGANIZER if key in authors else is_from_elsewhere)
+    }
+
+
+def exported_metadata(registration: RegistrationOut) -> dict[str, str]:
+    """Omit a buyer's claim to have paid elsewhere, which an import would take for the organizer's word."""
+    untrusted = {AMOUNT_KEY, ORDER_KEY} - organizers_metadata(registration).keys()
+    return {key: value for key, value in (registration.metadata or {}).items() if key not in untrusted}

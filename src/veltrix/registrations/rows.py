@@ -22,6 +22,7 @@ from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.encoding.encryption import PersonalData
 from veltrix.ports.vault import Vault
 from veltrix.records.notes import NoteStore
+from veltrix.registrations.metadata import exported_metadata
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import (
     RegistrationOut,
@@ -111,6 +112,8 @@ class RegistrationRows:
         spec = cached_event.event.spec
         async for page in pages:
             rows = await self.build(cached_event, page)
+            for row, _ in rows:
+                row.metadata = row.metadata and exported_metadata(row)
             if by == "seat":
                 yield [ticket_row for registration, (row, decrypted) in zip(page, rows, strict=True)
                        for ticket_row in self.ticket_rows(spec, registration, row, decrypted)]  # fmt: skip

@@ -13,6 +13,7 @@ from tests.support.payments.refunds import cancel_as_attendee
 from tests.support.payments.restores import restorable_shop
 from tests.support.platform import order_body
 from tests.support.tasks.organization import advance_to_task_review, member, tasks_of_kind
+from veltrix.domain.identifiers import received_id
 
 pytestmark = pytest.mark.extended
 
@@ -212,3 +213,21 @@ async def test_a_chargeback_of_past_days_after_the_cancellation_is_a_task():
         assert "lost_disputes" in await shop.tasks()
         await shop.post(f"/v1/events/{shop.event}/online-payment-problems/{ada.payment}/dismiss")
         assert "lost_disputes" not in await shop.tasks()
+
+
+@in_simulated_time
+async def test_a_refund_elsewhere_leads_to_the_payers_order_after_transfers():
+    async with restorable_shop(**COURSE) as shop:
+        payer = holder = (await _register_as_paid_elsewhere(shop))["registration"]["id"]
+        for name in "gus", "hal":
+            path = f"/v1/registrations/{holder}"
+            number = (await shop.platform.organizer.get(path)).json()["registration"]["seats"][0]["number"]
+            await shop.post(
+                f"{path}/transfer", seat=number, contact={"name": name, "email": f"{name}@example.org"}
+            )
+            holder = received_id(holder, number)
+        await shop.post(f"/v1/registrations/{holder}/cancel")
+        await advance_to_task_review()
+        people = f"/console/events/{shop.event}/people"
+        page = await (await member(shop)).open(f"{people}/{holder}")
+        assert "Paid by a previous ticket holder" in page and f'href="{people}/{payer}"' in page

@@ -1,5 +1,7 @@
 """Who may write which keys of a registration's metadata, and whose word the console takes them for."""
 
+from itertools import product
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -122,3 +124,20 @@ async def test_keys_from_before_the_update_stay_writable_except_those_of_imports
         page = await (await sign_in()).open(order.page)
         assert ("Paid elsewhere" in page) == ("Earlier order" in page) == was_paid_elsewhere
         assert ("Author unknown: paid_elsewhere" in page) != was_paid_elsewhere
+
+
+async def test_exports_have_only_the_organizers_word_on_payments_elsewhere():
+    async with running_platform() as platform:
+        claims = {"paid_elsewhere": "400.00 EUR", "order_elsewhere": "Order A", "app": "Own note"}
+        order = await Order.create(platform, platform.public, claims)
+        path = f"/v1/events/{(await order.read())['event']}/export"
+
+        async def assert_exported(expected):
+            for by, file_format in product(("registration", "seat"), ("csv", "ndjson")):
+                query = {"by": by, "format": file_format, "metadata": ",".join(claims)}
+                export = (await platform.organizer.get(path, params=query)).text
+                assert {text for text in (*claims.values(), *expected) if text in export} == expected
+
+        await assert_exported({"Own note"})
+        await order.by_organizer({"metadata": {"paid_elsewhere": "35.00 EUR"}})
+        await assert_exported({"Own note", "35.00 EUR"})

@@ -16,15 +16,14 @@ from markupsafe import Markup
 
 from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import QuestionKind
-from veltrix.domain.orders.registration import Arrangement, Source
 from veltrix.encoding.encryption import Answer
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.number_parsing import parse_amount, parse_count
 from veltrix.formatting.time_parsing import typed_instant
 from veltrix.invoices.operations import InvoiceOut
 from veltrix.organizers.privacy.erasures import RefundsDue
+from veltrix.registrations.metadata import organizers_metadata
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.registration_responses import (
     BalanceOut,
@@ -65,22 +64,6 @@ def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str)
         if len(amounts_minor) == len(parts)
         else imported_text
     )
-
-
-def organizers_metadata(registration: RegistrationOut) -> dict[str, str]:
-    """Return the metadata that the organizer wrote.
-
-    A key from before 1.2.0 has no author. It counts only if the order was imported or paid elsewhere.
-    """
-    authors = registration.metadata_authors or {}
-    is_from_elsewhere = registration.source == Source.IMPORT or any(
-        ticket.arrangement is Arrangement.PAID_ELSEWHERE for ticket in registration.seats
-    )
-    return {
-        key: value
-        for key, value in (registration.metadata or {}).items()
-        if (authors[key] is Actor.ORGANIZER if key in authors else is_from_elsewhere)
-    }
 
 
 def _format_metadata(

@@ -19,7 +19,6 @@ from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.pages import Visitor
 from veltrix.console.people.answers_view import (
     amount_paid_elsewhere,
-    organizers_metadata,
     unsent_refund_minor,
 )
 from veltrix.console.people.order import Action, Order, api_path
@@ -30,6 +29,7 @@ from veltrix.invoices.operations import InvoiceList, InvoiceOut
 from veltrix.kit.parts import Badge
 from veltrix.payments.bank.refund_file_operations import RefundAccountOut, RefundDestinationOut
 from veltrix.payments.online.operations import PaymentShown
+from veltrix.registrations.metadata import organizers_metadata
 from veltrix.schemas.registration_responses import BalanceOut, MoneyOut
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY
 

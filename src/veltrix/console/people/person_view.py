@@ -98,7 +98,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         status=status_badge(visitor, status_of(event, registration)),
         entry=_lottery_text(visitor, order),
         menu=list(_menu(visitor, order)),
-        alerts=await alerts_of(visitor, order),
+        alerts=await alerts_of(visitor, order, history),
         lines=_ticket_lines(
             _ticket(visitor, order, ticket, answers[ticket.number])
             for ticket in sort_with_extras(registration.seats)

@@ -25,6 +25,7 @@ from veltrix.domain.events.times import is_reached
 from veltrix.formatting.formats import format_amount_input
 from veltrix.kit.parts import Tone
 from veltrix.payments.online.operations import PaymentShown, RefundOut
+from veltrix.registrations.history import History
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut
 
 _SEPA_CURRENCY: Final = "EUR"
@@ -41,7 +42,7 @@ class Alert:
     tone: Tone = "warn"
 
 
-async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
+async def alerts_of(visitor: Visitor, order: Order, history: History) -> list[Alert]:
     """Return an order's alerts, the most important first."""
     contact = order.view.contact
     words = visitor.text["asks"]  # the translated texts of alerts
@@ -57,14 +58,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
         any(ticket.arrangement for ticket in order.registration.seats)
         and (await search_orders(visitor, pending, limit=1)).total
     ):
-        mark_refunded = Action(visitor.text["bulk"]["mark_refunded"], post={"action": "mark_refunded"})
-        alerts.append(
-            Alert(
-                visitor.text["people"]["pending"]["refund_elsewhere"],
-                words["paid_elsewhere_text"],
-                [mark_refunded],
-            )
-        )
+        alerts.append(_refund_elsewhere_alert(visitor, order, history))
     if not order.is_active:
         return alerts
     own_id = order.registration.id
@@ -98,6 +92,17 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
         show_duplicates = Action(words["look"].format(count=len(duplicate_ids)), href, dialog=False)
         alerts.append(Alert(words["twice"], text="", actions=[show_duplicates]))
     return alerts
+
+
+def _refund_elsewhere_alert(visitor: Visitor, order: Order, history: History) -> Alert:
+    words = visitor.text["asks"]
+    text = words["paid_elsewhere_text"]
+    actions = [Action(visitor.text["bulk"]["mark_refunded"], post={"action": "mark_refunded"})]
+    if history.bought_with:
+        text = f"{visitor.text['bank_refunds']['unknown_payer']}. {text}"
+        href = f"/console/events/{order.event.id}/people/{history.bought_with}"
+        actions.insert(0, Action(words["payers_order"], href, dialog=False))
+    return Alert(visitor.text["people"]["pending"]["refund_elsewhere"], text, actions)
 
 
 def _has_tickets(order: RegistrationOut) -> bool:
