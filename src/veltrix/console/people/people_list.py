@@ -160,7 +160,7 @@ def _normalize_addon_filter(event: EventOut, selection: Fields) -> Fields:
 
 
 def _best_sellers(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[tuple[str, int, Fields]]:
-    """Return the label, count and filter of the most sold ticket types and donations, if there are several."""
+    """Return the label, count and filter of the most sold tickets and donations, if there are several."""
     shortcuts = []
     for keys, title in ticket_type_filters(visitor, event).items():
         sold = sum(row.taken for row in totals.tickets if row.category in keys.split(","))
