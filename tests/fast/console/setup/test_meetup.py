@@ -159,6 +159,13 @@ async def test_the_settings_of_a_series_change_all_dates():
             assert "Knock." in await owner.open(f"/console/events/{date['event']}/settings")
 
 
+async def test_opening_a_series_shows_the_link_to_share():
+    async with running_console() as (platform, _, sign_in):
+        series, owner = await create_weekly_series(platform), await sign_in()
+        url = (await platform.organizer.get(f"/v1/series/{series}")).json()["url"]
+        assert f">{url}</a>" in await owner.open(f"/console/series/{series}?done=later_open")
+
+
 async def test_a_new_link_counts_only_the_online_guests():
     async with running_console() as (platform, _, sign_in):
         event, owner = await open_event_client(platform, MEETUP), await sign_in()
@@ -177,7 +184,7 @@ async def test_a_local_console_is_calm_and_shows_owners_their_mails():
         assert form_of(await owner.open("/console/legal"))["contact"] == ""
         event = await create(platform, owner)
         pages = [owner.page.text, await owner.send({}, f"{event.console}/opening")]
-        assert re.search(r'<input[^>]* value="[^"]*/e/acme/tides"', pages[1])
+        assert re.search(r">http[^<]*/e/acme/tides</a>", pages[1])
         await event.order("Ada", [{"category": "online"}])
         await platform.public.post("/console/sign-in", data={"email": "owner@example.org"})
         await settle()

@@ -109,4 +109,4 @@ async def test_a_conference_takes_few_fields_and_words(tab):
         assert event["payment"]["transfer"]["account_holder"] == "Harbour Events"
         assert len(event["days"]) == 2
         details = (await platform.organizer.get("/v1/invoice-details")).json()
-        assert (details["city"], details["country"], details["email"]) == ("Hamburg", "DE", "ada@example.org")
+        assert (details["city"], details["country"], details["email"]) == ("Hamburg", "DE", SELLER["contact"])

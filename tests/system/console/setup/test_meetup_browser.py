@@ -54,7 +54,7 @@ async def set_up_meetup(tab):
     await tab.follow("Overview")
     await tab.follow("Open sale")
     await check_page(tab)
-    return await tab.run("document.querySelector('input[readonly]').value")
+    return await tab.run("document.querySelector('#share a').href")
 
 
 async def test_a_hybrid_meetup_from_the_first_form_to_its_mails(tab, platform):
