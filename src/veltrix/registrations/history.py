@@ -249,7 +249,8 @@ class HistoryOperations:
         ]
         timeline.sort(key=lambda timed: timed[0], reverse=True)
         history = History([entry for _, entry in timeline[: limits.HISTORY_MAX_ROWS]])
-        if any(ticket.arranged for ticket in registration.seats):  # no payment names the payer
+        # No payment names the payer of a ticket that was paid elsewhere.
+        if any(item.arranged for item in registration.places(with_ended=True)):
             for _ in range(limits.PASSED_ON_FOLLOWED):
                 if (giver := await self._find_giver(registration)) is None:
                     break

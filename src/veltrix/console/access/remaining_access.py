@@ -33,7 +33,7 @@ class RemainingAccess(NamedTuple):
     event: str = ""
     key: ApiKeyOut | None = None
     sponsors: Sequence[str] = ()
-    remove: Callable[[], Awaitable[None]] | None = None
+    remove: Callable[[], Awaitable[object]] | None = None
     """Removes a credential, which the API does not offer."""
     is_unused: bool = False
     """Whether an account has no session, passkey or linked account, like an unaccepted invitation."""
