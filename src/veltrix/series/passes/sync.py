@@ -170,6 +170,8 @@ class PassSaleSync:
         if view and view.event.status is EventStatus.ENDED:
             if not await self._should_resume(view.event, settings):
                 return
+        elif view and _is_ending(view.event, self._clock.now_ms()):
+            return  # the reaction to the sale's end comes here again
         elif _without_wording(settings) == _without_wording(series.card_model):
             return
         digest = blake2b(msgspec.json.encode(settings), digest_size=8).hexdigest()
@@ -337,6 +339,10 @@ class PassSaleSync:
         except Problem as problem:
             if problem.is_retryable:
                 raise
+
+
+def _is_ending(sale: Event, now_ms: int) -> bool:
+    return sale.status in (EventStatus.OPEN, EventStatus.CLOSED) and sale.spec.has_ended(now_ms)
 
 
 def _command_name(kind: type[Command], version: int) -> str:
