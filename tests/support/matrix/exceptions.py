@@ -122,7 +122,7 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
     (
         "An export lists people and their tickets, without their files or how they paid.",
         (Way.IMPORTED_EXPORT,),
-        (Rule.OMITS_FILES, *map(UnsupportedField, ("access_code", "payment", "invoice", "price_minor"))),
+        (Rule.OMITS_FILES, *map(UnsupportedField, ("access_code", "payment", "invoice"))),
     ),
     (
         "The sales policy was met, and the price accepted, when the tickets were ordered.",
