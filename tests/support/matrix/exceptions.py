@@ -53,6 +53,7 @@ class Rule(Enum):
     DROPS_LAPSED_PARTS = auto()  # tickets that can no longer be used are dropped, and the rest is accepted
     FORGETS_ANSWERS = auto()  # the ticket loses its form answers
     RETURN_KEEPS_DISCOUNTS = auto()  # returning one ticket does not reprice the others
+    KEEPS_CHOSEN_DISCOUNT = auto()  # a chosen price stays reduced by the code of the original order
     OMITS_FILES = auto()  # uploaded files are not carried over
     AUTO_ASSIGNS_SEATS = auto()  # a requested seat is ignored
 
@@ -123,6 +124,11 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
         "An export lists people and their tickets, without their files or how they paid.",
         (Way.IMPORTED_EXPORT,),
         (Rule.OMITS_FILES, *map(UnsupportedField, ("access_code", "payment", "invoice"))),
+    ),
+    (
+        "An export has a chosen price as it was charged.",
+        (Way.IMPORTED_EXPORT,),
+        (Rule.KEEPS_CHOSEN_DISCOUNT,),
     ),
     (
         "The sales policy was met, and the price accepted, when the tickets were ordered.",

@@ -291,7 +291,7 @@ class Model:
         party_size -= sum(self._is_freely_priced(ticket.item) for ticket in tickets)
         total = position = 0
         for ticket in sorted(tickets, key=lambda ticket: -ticket.price_minor):
-            percent = self._code_percent(ticket)
+            percent = self._code_percent(ticket) or self._exported_percent(ticket.item)
             if not self._is_freely_priced(ticket.item):
                 position += 1
                 percent = max(percent, self._quantity_percent(position, party_size))
@@ -312,6 +312,13 @@ class Model:
 
     def _code_percent(self, ticket: Ticket) -> int:
         code = self._sale.event["access_codes"][0] if ticket.uses_code else {}
+        return code.get("discount", {}).get("percent", 0)
+
+    def _exported_percent(self, item: Json) -> int:
+        """Return the discount that a chosen price brings along from the exported order."""
+        is_chosen = item["category"] != DONATION and self._is_freely_priced(item)
+        is_kept = is_chosen and Rule.KEEPS_CHOSEN_DISCOUNT in self._differences
+        code = self._sale.event["access_codes"][0] if is_kept and "access_code" in self._sale.order else {}
         return code.get("discount", {}).get("percent", 0)
 
     def _quantity_percent(self, position: int, party_size: int) -> int:
