@@ -456,7 +456,9 @@ class SeriesUpdates:
         if remaining:
             return Step.CONTINUE
         # A client that has waited for this job must not also wait for the reaction.
-        await self._store.refresh_dates(context.organizer, params.series, *(progress.previous_starts or ()))
+        updated_events = progress.previous_starts or ()
+        if record := await self._store.refresh_dates(context.organizer, params.series, *updated_events):
+            await self._generator.sync_passes(record)
         notifies = params.what is What.CANCEL or params.notify or NOTIFIED_FIELDS & set(params.fields)
         if notifies and (params.announcement or {}).get("notify", True) is not False:
             if await self._follows_message(context):

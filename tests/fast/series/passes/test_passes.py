@@ -567,7 +567,7 @@ async def test_the_sale_is_renamed_wherever_a_translation_puts_the_title(monkeyp
 
 
 async def test_pass_sale_inherits_series_changes_unless_edited_manually():
-    """Existing holders are not notified and keep their invoices."""
+    """Existing holders are not notified, and only the two corrections of VAT replace their invoices."""
     async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         series, sale = await create_pass_sale(platform, categories=evening_ticket_types(19, (500, 7)))
@@ -603,7 +603,8 @@ async def test_pass_sale_inherits_series_changes_unless_edited_manually():
             platform, series, event=first, patch={"title": "Wheel", "categories": evening_ticket_types(19)}
         )
         assert (taxes(updated), updated["title"]["values"]["en"]) == ((10,), "Ten evenings")
-        assert len((await platform.organizer.get(f"/v1/registrations/{ada}/invoices")).json()["items"]) == 1
+        documents = (await platform.organizer.get(f"/v1/registrations/{ada}/invoices")).json()["items"]
+        assert [document["cancels"] for document in documents] == [False, True, False, True, False]
         assert NoticeKind.EVENT_CHANGED not in await notices_of(platform)
         assert (await platform.organizer.delete(f"/v1/series/{series}")).is_success
         assert (await platform.organizer.get(f"/v1/events/{sale}")).json()["status"] == "closed"
