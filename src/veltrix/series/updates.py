@@ -456,7 +456,7 @@ class SeriesUpdates:
         if remaining:
             return Step.CONTINUE
         # A client that has waited for this job must not also wait for the reaction.
-        updated_events = progress.previous_starts or ()
+        updated_events = params.event, *(progress.previous_starts or ())
         if record := await self._store.refresh_dates(context.organizer, params.series, *updated_events):
             await self._generator.sync_passes(record)
         notifies = params.what is What.CANCEL or params.notify or NOTIFIED_FIELDS & set(params.fields)

@@ -21,6 +21,7 @@ from tests.support.invoices.business import COMPANY
 from tests.support.invoices.business import SELLER as INVOICE_DETAILS
 from tests.support.payments.shop import eventually
 from tests.support.platform import order_body
+from tests.support.rescheduling import settle
 from tests.support.series.bookings import book, booking_body
 from tests.support.series.changes import change_later_dates
 from tests.support.series.priced_dates import PRICED
@@ -234,6 +235,7 @@ async def test_cancelling_one_date_is_labelled_as_such_and_keeps_the_others():
         page = await ada.open(f"/console/series/{series}")
         assert "1 of 3" not in page
         assert ">Cancelled<" in page
+        await settle()
         listed = (await ada.open("/console")).replace("\xa0", " ")
         assert "next on 25 March" in listed
         assert ">2 dates<" in listed
@@ -589,6 +591,7 @@ async def test_moved_date_is_listed_and_filtered_by_its_new_day():
         await platform.organizer.patch(f"/v1/events/{second}", json=times)
         assert "Wed 2\xa0Apr" in await ada.open(f"/console/series/{series}")
         assert ">moved<" in ada.page.text
+        await settle()
         assert [
             occurrence["starts_at"]
             for occurrence in await fetch_dates(platform, series, **{"from": "2031-04-01"})
