@@ -274,7 +274,7 @@ async def test_rules_10_cancel_and_reissue_the_invoice_on_rebooking(monkeypatch)
 
 @pytest.mark.parametrize("terms", [{}, TRANSFER_PAYMENT, TRANSFER_PAYMENT | {"waitlist": None}])
 async def test_date_refused_as_full_can_be_chosen_once_a_seat_is_free(monkeypatch, terms):
-    monkeypatch.setattr(offers, "has_room_for", lambda *_: True)  # simulate a stale page
+    monkeypatch.setattr(offers, "has_room_for", lambda *_, **__: True)  # simulate a stale page
     async with running_platform() as platform:
         _, events = await create_rebookable_series(
             platform, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}
