@@ -74,6 +74,7 @@ async def test_a_message_to_people_of_earlier_events_is_not_copied():
         member = await sign_in()
         await member.open(f"{first.console}/copy")
         await member.send({"title": "Copy", "begins": MAY, "ends": "2031-05-06T21:00", "messages": "1"})
+        await member.confirm_translations()
         events = accepted(await platform.organizer.get("/v1/events?status=draft"))["items"]
         assert not await scheduled(EventClient(platform, events[0]["id"]))
 
