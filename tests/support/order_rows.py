@@ -1,6 +1,9 @@
 """The law of order rows: the stored rows equal rows rebuilt from nothing, and those of the ledger."""
 
+import re
 import sys
+
+import msgspec
 
 from veltrix.adapters.memory import MemoryOrderRows
 from veltrix.adapters.system import SystemClock, SystemEntropy
@@ -56,9 +59,19 @@ async def text_differences(store, ledger, vault, organizer: str) -> list[str]:
         actual = await decrypt_texts(vault, [row.text for row in rows if row.labels])
         orders = [order async for order in all_registrations(ledger, Filter(event))]
         texts = map(search_text, orders, await decrypt_registrations(vault, orders))
-        if actual != (expected := {text.registration: text for text in texts}):
+        unmarked = {row.registration for row in rows if row.labels and not row.text.has_marks}
+        expected = {
+            text.registration: _without_marks(text) if text.registration in unmarked else text
+            for text in texts
+        }
+        if actual != expected:
             differences.append(f"search texts of {event}: stored {actual}, ledger {expected}")
     return differences
+
+
+def _without_marks(text):
+    """Return a text as release 1.1.0 stored it. A search that needs the marks computes the text again."""
+    return msgspec.structs.replace(text, words=re.sub(r"\n\t.*\t", "", text.words))
 
 
 async def platform_row_differences(platform, organizer: str = "acme") -> list[str]:
